@@ -75,7 +75,17 @@ pub fn stopped_then_all_moved() {
     let keys = data(lab.etcdctl_on([lab.node(0)]), "/registry/lab.");
     let stopped = lab.node(2).host_path(diagnosis::recovery::STOPPED_MANIFEST);
     fs::create_dir_all(stopped.parent().unwrap()).unwrap();
-    fs::rename(lab.node(2).host_path(MANIFEST), stopped).unwrap();
+    fs::rename(lab.node(2).host_path(MANIFEST), &stopped).unwrap();
+    // The files that count are those which the manifest mounts, and not those at `--data-dir`.
+    let original = fs::read_to_string(&stopped).unwrap();
+    fs::write(
+        &stopped,
+        original.replace(" path: /var/lib/etcd", " path: /var/lib/other"),
+    )
+    .unwrap();
+    let report = operator.report("process-exited");
+    assert!(report.contains("/var/lib/other") && !report.contains("mv -nT"));
+    fs::write(&stopped, original).unwrap();
     operator.follow("process-exited");
     operator.assert_healthy(3);
 

@@ -12,7 +12,7 @@ use crate::model::{
     Distribution, MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation,
     ProcessState, Via,
 };
-use crate::recovery::static_pod_start_command;
+use crate::recovery::{static_pod_start_command, static_pod_stop_script};
 use crate::releases::ETCDCTL_API_VARIABLE;
 use crate::script::{bracket_ipv6, chain_if_any};
 
@@ -259,8 +259,11 @@ impl Commands<'_> {
         self.with_access_flags(&format!("kubectl etcd-replace resume {}", quote(run)))
     }
 
-    /// Returns `None` for a pod, which the kubelet would start again.
+    /// Returns `None` for a pod without a known manifest, which the kubelet would start again.
     pub(crate) fn stop_command(&self, process: &ProcessObservation) -> Option<String> {
+        if process.has_kubeadm_manifest() {
+            return Some(self.on_node_of(process, &static_pod_stop_script()));
+        }
         (!process.is_kubelet_managed()).then(|| match process.kind {
             ProcessKind::LocalProcess => self.systemd(process, "systemctl stop"),
             _ => self.on_container(process, "stop"),

@@ -22,6 +22,6 @@ pub use settings::{
 };
 pub use source::docker::container::process_from_inspect;
 pub use source::docker::targets as engine_targets;
-pub(crate) use source::machine::leader_has_entry;
 pub use source::machine::logs::{PodLog, file_tail, pod_logs};
 pub use source::machine::{RunningServer, running_servers};
+pub(crate) use source::machine::{attach_storage, leader_has_entry};

@@ -145,8 +145,8 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         kubernetes: collector.kubernetes,
         manifest_folders,
     };
-    // Check that the leader has what each stopped member had committed.
-    super::stopped_logs::compare(&mut observation, &settings.nodes).await;
+    super::member_files::read_unresponsive(&mut observation, &settings.nodes).await;
+    super::member_files::compare(&mut observation, &settings.nodes).await;
     // Measure any slowness. If the data differs, find out whether one member has all the writes of another.
     super::window::add(&mut observation, &listeners, &collector.responses, options).await;
     if !options.without_hash {

@@ -10,6 +10,7 @@ mod hedged_read;
 mod history_hashes;
 mod http_listener;
 mod login;
+mod member_files;
 mod named;
 mod neighbours;
 mod no_quorum;
@@ -22,7 +23,6 @@ mod process_match;
 mod recheck;
 mod reference_list;
 mod sample_cache;
-mod stopped_logs;
 mod window;
 
 pub use gather::{ObserveOptions, observe};

@@ -7,7 +7,7 @@ use base::shell::{join, quote};
 use super::{Procedures, RemovalContext};
 use crate::model::{CertificateRole, Remedy};
 use crate::procedures::{DueCertificates, NEW_KUBECONFIG_NOTE, includes_ca};
-use crate::recovery::{ACTIVE_MANIFEST, STOPPED_MANIFEST};
+use crate::recovery::{ACTIVE_MANIFEST, STOPPED_MANIFEST, move_manifest_away};
 use crate::script::{bracket_ipv6, step};
 use crate::view::{ClusterView, MemberView, host};
 
@@ -123,11 +123,7 @@ impl Procedures for Kubeadm {
         if stays_stopped && files.contains(&ACTIVE_MANIFEST) {
             files.retain(|it| ![ACTIVE_MANIFEST, STOPPED_MANIFEST].contains(it));
             files.push(STOPPED_MANIFEST);
-            script.push(format!("mkdir -p {DIRECTORY}/kubectl-etcd"));
-            // The user may already have moved it, as the precaution for this member advises.
-            script.push(format!(
-                "test ! -e {ACTIVE_MANIFEST} || mv -T {ACTIVE_MANIFEST} {STOPPED_MANIFEST}"
-            ));
+            script.extend(move_manifest_away());
         }
         // Without an API server, a restarted kubelet does not stop a pod whose manifest is gone.
         let etcd = if stays_stopped { "etcd|" } else { "" };

@@ -29,8 +29,7 @@ pub struct HostFacts {
     pub unit_forces_new_cluster: Option<bool>,
     /// Why the kubelet may be restarting etcd. Only read for a static pod that has restarted.
     pub kubelet: Option<KubeletFacts>,
-    /// The state of the data directory. Only read if etcd is down, or has a problem with its files or an
-    /// expired certificate.
+    /// The state of the data directory. Only read if etcd does not respond, or has a problem with its files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageFacts>,
     /// The path that the kernel reports for etcd's open database. It is set only if the file was deleted or

@@ -8,7 +8,7 @@ use base::shell::quote;
 
 use crate::model::{CertificateRole, Distribution, ProcessKind, Remedy, Via};
 use crate::script::chain_if_any;
-use crate::view::{AddressChange, ClusterView, MemberView, host, is_loopback};
+use crate::view::{AddressChange, ClusterView, MemberView, host, is_loopback, labels};
 
 impl<'a> ClusterView<'a> {
     /// Returns one remedy for all moved members, because the steps depend on each other. It prefers the
@@ -18,17 +18,27 @@ impl<'a> ClusterView<'a> {
         &self,
         moves: &[(&MemberView<'a>, AddressChange)],
     ) -> Remedy {
+        let listed = self.listed().map(|(_, member)| member);
+        let separate = labels(listed.filter(|it| it.observed.answered() && !it.answers_as_listed));
+        if !separate.is_empty() {
+            let text = format!(
+                "Do not change any address yet: etcd on {separate} responds as another cluster, and could make \
+                 the other members exit once it reconnects. Stop it, and run the check again."
+            );
+            return Remedy::new(text, [self.commands().health_command()]);
+        }
         let procedures = self.observation.procedures();
         // A member that is listed at a loopback address has not moved. A restore left that entry.
         let has_new_address = moves.iter().any(|(_, change)| !is_loopback(&change.old));
-        let mut text = String::from(match has_new_address {
-            true => {
-                "The simplest repair is to give each node its old address again, if that is still free."
-            }
-            false => "Correct the member list. The data is not changed.",
-        });
         let restarted = moves.iter().filter(|(_, change)| change.has_old_settings);
         let restarted = Vec::from_iter(restarted.map(|(member, _)| *member));
+        let mut text = String::from(match (has_new_address, restarted.is_empty()) {
+            (true, false) => {
+                "The simplest repair is to give each node its old address again, if that is still free."
+            }
+            (true, true) => "etcd already uses the new address.",
+            (false, _) => "Correct the member list. The data is not changed.",
+        });
         // The old address is not offered, because it would also let a member in a crash loop start.
         if let Some(remedy) = self.restart_prerequisite(&restarted) {
             return remedy;

@@ -160,6 +160,22 @@ impl<'a> ClusterView<'a> {
                 groups[1..].join(" or ")
             ));
         }
+        // Only one certificate of a bundle is recorded, and a bundle has no means of being reissued.
+        let is_bundle = |it: &CertificateFile| {
+            it.role == CertificateRole::Ca && it.request.is_none() && it.signing.is_none()
+        };
+        let has_bundle = |it: &&MemberView<'_>| {
+            it.host()
+                .is_some_and(|it| it.certificates.iter().any(is_bundle))
+        };
+        let bundled = labels(self.members.iter().filter(has_bundle));
+        if !bundled.is_empty() {
+            return Some(format!(
+                "No restart is printed, because the CA file on {bundled} is a bundle, which was not compared. Make \
+                 sure that each node's CA file verifies the certificates of all nodes, and that \
+                 force-new-cluster is not set. Then restart one member at a time."
+            ));
+        }
         let unread = labels(self.members.iter().filter(|it| {
             let is_running =
                 it.observed.client_tls.value().is_some() || self.running_evidence(it).is_some();

@@ -30,6 +30,7 @@ pub use loss::{Loss, Uncertainty};
 pub use static_pod::{
     ACTIVE_MANIFEST, STOPPED_MANIFEST, moved_manifest_hint, static_pod_start_command,
 };
+pub(crate) use static_pod::{move_manifest_away, static_pod_stop_script};
 pub use survey::{DatabaseFacts, LogFacts, MemberFacts, SalvageFacts, Survey};
 
 use crate::commands::Commands;

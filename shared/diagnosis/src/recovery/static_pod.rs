@@ -5,7 +5,6 @@
 use crate::commands::ssh;
 use crate::model::{EtcdConfig, Observation, ProcessObservation, Via};
 use crate::script::bash;
-use crate::view::MemberView;
 
 pub const ACTIVE_MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 /// Where the plugins keep the manifest of a stopped member. The kubelet does not run it from there.
@@ -14,17 +13,37 @@ pub const STOPPED_MANIFEST: &str = "/etc/kubernetes/kubectl-etcd/etcd.yaml.stopp
 impl ProcessObservation {
     /// Whether the manifest is only at [`STOPPED_MANIFEST`].
     pub(crate) fn has_stopped_manifest(&self) -> bool {
-        let files = self.host.iter().flat_map(|host| &host.settings_files);
-        let exists = |path| files.clone().any(|file| file == path);
-        exists(STOPPED_MANIFEST) && !exists(ACTIVE_MANIFEST)
+        self.has_file(STOPPED_MANIFEST) && !self.has_file(ACTIVE_MANIFEST)
+    }
+
+    pub(crate) fn has_kubeadm_manifest(&self) -> bool {
+        self.has_file(STOPPED_MANIFEST) || self.has_file(ACTIVE_MANIFEST)
+    }
+
+    fn has_file(&self, path: &str) -> bool {
+        let mut files = self.host.iter().flat_map(|host| &host.settings_files);
+        files.any(|file| file == path)
     }
 }
 
-impl MemberView<'_> {
-    pub(crate) fn has_stopped_manifest(&self) -> bool {
-        let process = self.observed.process.as_ref();
-        process.is_some_and(ProcessObservation::has_stopped_manifest)
-    }
+/// Returns script lines that move the manifest to [`STOPPED_MANIFEST`], unless that is already done.
+pub(crate) fn move_manifest_away() -> [String; 2] {
+    [
+        "mkdir -p /etc/kubernetes/kubectl-etcd".to_owned(),
+        format!(
+            "test ! -e {ACTIVE_MANIFEST} || mv -T --backup=numbered {ACTIVE_MANIFEST} {STOPPED_MANIFEST}"
+        ),
+    ]
+}
+
+/// Returns a script after which etcd no longer runs. A kubelet that has not reached an API server would leave
+/// the pod running, and after SIGTERM, etcd can still answer its peers for a minute.
+pub(crate) fn static_pod_stop_script() -> String {
+    let stop = [
+        "systemctl try-restart kubelet",
+        "pkill -KILL -x etcd || test $? = 1",
+    ];
+    bash(&[move_manifest_away(), stop.map(str::to_owned)].concat())
 }
 
 /// Says how to let the plugins check the member. Moving the manifest back would start it unchecked.

@@ -12,7 +12,6 @@ use super::family::storage::advise_ownership;
 use super::outage::is_outage_cause;
 use crate::blockers::would_fail;
 use crate::model::{Distribution, Finding, ProcessState, Refusal, Remedy, StorageFacts, Subject};
-use crate::recovery::STOPPED_MANIFEST;
 use crate::script::chain;
 use crate::view::{ClusterView, MemberView, labels, process_state};
 
@@ -43,16 +42,13 @@ impl ClusterView<'_> {
         } else {
             return None;
         };
-        let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
-        // There is no stop command for a pod, because the kubelet would start it again.
+        let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created)
+            && (!process.is_kubelet_managed() || process.has_stopped_manifest());
         let stop = self.commands().stop_command(process);
         let action = match stop {
-            None if !process.has_stopped_manifest() => &self.stop_pod_advice(),
-            None if !is_stopped => {
-                "Restart its kubelet and end its process before you change anything else."
-            }
-            _ if is_stopped => "Leave it stopped.",
-            _ => "Stop it before you change anything else, and leave it stopped.",
+            None => "Keep the kubelet from starting it before you change anything else.",
+            Some(_) if is_stopped => "Leave it stopped.",
+            Some(_) => "Stop it before you change anything else, and leave it stopped.",
         };
         let text = format!("Member {} {danger}. {action} ", member.label());
         Some(Remedy::new(text, if is_stopped { None } else { stop }))
@@ -64,14 +60,6 @@ impl ClusterView<'_> {
         member.process_state() == ProcessState::Running
             && member.storage().is_some()
             && stopped.any(|it| self.has_left_running_members(it))
-    }
-
-    pub(super) fn stop_pod_advice(&self) -> String {
-        let how = match self.observation.distribution() {
-            Some(Distribution::Kubeadm) => format!(": move its manifest to {STOPPED_MANIFEST}"),
-            _ => String::new(),
-        };
-        format!("Keep the kubelet from starting it before you change anything else{how}.")
     }
 
     pub(crate) fn must_stay_stopped(&self, member: &MemberView<'_>) -> bool {
@@ -100,7 +88,11 @@ impl ClusterView<'_> {
     /// Warns that a repair can start a member, if no quorum is confirmed. Even a member with good files is
     /// then unsafe to start if the others were wiped, because their histories would mix.
     pub(crate) fn doubtful_data_warning(&self, member: &MemberView<'_>) -> Option<String> {
-        if self.may_start_members() || member.observed.answered() {
+        // Its open connections may still serve a quorum, and the renewal compares its files first.
+        let awaits_renewal = member.process_state() == ProcessState::Running
+            && member.storage().is_some()
+            && self.may_have_expired_certificate(member);
+        if self.may_start_members() || member.observed.answered() || awaits_renewal {
             return None;
         }
         let name = member.label();
@@ -125,10 +117,12 @@ pub(super) fn keep_unsafe_members_stopped(view: &ClusterView<'_>, findings: &mut
             .filter(|it| is_storage_fault(it) || is_outage_cause(it) || has_procedure(it))
             .map(|it| it.id.clone())
             .collect();
+        let is_running = member.process_state() == ProcessState::Running;
         // Replace the usual remedy, which starts every member with the fault, including this one.
         let starts_member = |it: &Finding| {
-            let is_safe = has_procedure(it) && procedure_can_skip(view, it, member);
-            is_outage_cause(it) && fault_ids.contains(&it.id) && !is_safe
+            let is_safe = has_procedure(it) && procedure_can_skip(view, member);
+            let affects_member = fault_ids.contains(&it.id) || (is_running && has_procedure(it));
+            is_outage_cause(it) && affects_member && !is_safe
         };
         for finding in findings.iter_mut().filter(|it| starts_member(it)) {
             finding.remedy = if view.may_start_members() {
@@ -141,9 +135,9 @@ pub(super) fn keep_unsafe_members_stopped(view: &ClusterView<'_>, findings: &mut
                 Remedy::new(text, [view.recover_dry_run_command()])
             };
         }
-        // A procedure for its peers also reconnects a running member that has no fault of its own.
+        // A procedure for its peers, or a repair of the network, reconnects a member without a fault of its own.
         let would_reconnect =
-            member.process_state() == ProcessState::Running && findings.iter().any(has_procedure);
+            findings.iter().any(has_procedure) || (is_running && view.may_start_members());
         // `would_fail` finds other faults that keep etcd down, whose repair could also let it start.
         if !fault_ids.is_empty() || would_reconnect || would_fail(view, member).is_some() {
             precautions.push((subject, precaution));
@@ -175,14 +169,10 @@ fn has_procedure(finding: &Finding) -> bool {
 }
 
 /// Whether a procedure leaves this member stopped. A distribution's own tool starts every member.
-fn procedure_can_skip(view: &ClusterView<'_>, finding: &Finding, member: &MemberView<'_>) -> bool {
-    match view.observation.distribution() {
-        Some(Distribution::Kubespray) => false,
-        Some(Distribution::Kubeadm) => {
-            finding.id == MOVED.id || (member.has_stopped_manifest() && member.is_down())
-        }
-        _ => view.is_plain_service(member),
-    }
+fn procedure_can_skip(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    let process = member.observed.process.as_ref();
+    view.observation.distribution() != Some(Distribution::Kubespray)
+        && (view.is_plain_service(member) || process.is_some_and(|it| it.has_kubeadm_manifest()))
 }
 
 /// Warns that the remedy for an outage starts members whose data could not be compared with a leader's.

@@ -94,10 +94,10 @@ impl ClusterView<'_> {
             stop = self
                 .commands()
                 .stop_command(member.observed.process.as_ref()?);
-            match stop {
-                Some(_) => text += "Stop it first, because it restarts by itself. ",
-                None => text += &format!("{} ", self.stop_pod_advice()),
-            }
+            text += match stop {
+                Some(_) => "Stop it first, because it restarts by itself. ",
+                None => "Keep the kubelet from starting it before you correct any other fault. ",
+            };
         }
         Some(Remedy::new(text, stop))
     }
@@ -273,6 +273,7 @@ pub(super) fn warn_against_unsafe_starts(view: &ClusterView<'_>, findings: &mut 
         if unsafe_start.is_none()
             && view.start_would_remove_peers(member)
             && !already_rejects_data(member, finding)
+            && !finding.remedy.text.contains("Remove force-new-cluster")
         {
             let warning = "First remove force-new-cluster from its settings, or its next start removes \
                            all other members. ";

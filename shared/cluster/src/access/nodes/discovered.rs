@@ -63,6 +63,13 @@ impl DiscoveredNodes {
         machines.find(|machine| machine.name() == name)
     }
 
+    /// Returns how etcd is set up on the machine with this [`Machine::name`].
+    pub(crate) fn installation(&self, name: &str) -> Option<Installation> {
+        let is_named =
+            |node: &DiscoveredNode| node.machine.as_ref().is_ok_and(|it| it.name() == name);
+        self.all().into_iter().find(is_named)?.installation
+    }
+
     /// Fails if every connection has been lost, because healthy members would then appear to be down.
     pub(crate) fn check_connections(&self) -> Result<(), ShownError> {
         let nodes = self.all();

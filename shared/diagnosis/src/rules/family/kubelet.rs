@@ -123,9 +123,11 @@ fn explain_stops(
         finding.with_evidence(evidence_source(process), event)
     } else if facts.is_some_and(|facts| facts.has_kept_sandbox) {
         let cause =
-            "only the container was stopped, as it is after a failed liveness or startup probe";
+            "only the container has exited, as it does after a failed liveness or startup probe";
         PROBE
             .finding(member.subject(), cause)
+            // etcd also exits with 0 by itself, if a forced peer tells it that it was removed.
+            .with_title("etcd exited repeatedly, possibly because a probe fails")
             .with_command(search_journal("'[Pp]robe'"))
     } else if member.health.is_healthy() {
         return None;

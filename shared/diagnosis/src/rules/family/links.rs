@@ -127,7 +127,11 @@ fn tested_links<'v, 'a>(view: &'v ClusterView<'a>) -> Vec<Link<'v, 'a>> {
     let mut links = Vec::new();
     for (_, from) in view.listed() {
         for test in from.observed.measurement.iter().flat_map(|it| &it.links) {
-            links.extend(view.member(test.to).map(|to| Link { from, to, test }));
+            // A test of an outdated address says nothing about the network.
+            let to = view
+                .member(test.to)
+                .filter(|to| view.address_change(to).is_none());
+            links.extend(to.map(|to| Link { from, to, test }));
         }
     }
     links

@@ -75,11 +75,12 @@ fn unhealthy_findings(
 ) -> Vec<Finding> {
     let mut responding = view.responding_members();
     let has_alarm_list = responding.any(|m| m.observed.alarms.value().is_some());
-    // A stopped member's log keeps its errors after the certificates were renewed.
-    let is_renewed = member.process_state() == ProcessState::Exited
-        && !view.may_have_expired_certificate(member);
+    // A stopped member's log keeps its errors after the certificates or the addresses were corrected.
+    let has_exited = member.process_state() == ProcessState::Exited;
+    let is_renewed = has_exited && !view.may_have_expired_certificate(member);
     let is_superseded = |it: &LogFinding| {
         (has_alarm_list && ALARM_SIGNATURES.contains(&id(it)))
+            || (has_exited && id(it) == "bind-addr" && member.has_listen_addresses())
             || (is_renewed && id(it) == "tls-expired" && !log.is_crash_cause(it))
     };
     let has_crashed = log.all_findings().any(|it| log.is_crash_cause(it));
@@ -144,7 +145,11 @@ fn rank_as_explanation(
         && (view.waits_for_quorum(member)
             || member.process_state() == ProcessState::Exited
             || member.no_response_error(&out_of_reach).is_some());
-    if was_stopped || was_still_working || is_slowness_irrelevant {
+    // A failed handshake does not end the process.
+    let is_tls_irrelevant = ["tls-unknown-ca", "tls-bad-cert"].contains(&id(log_finding))
+        && member.process_state() == ProcessState::Exited
+        && !log.is_crash_cause(log_finding);
+    if was_stopped || was_still_working || is_slowness_irrelevant || is_tls_irrelevant {
         rank::SYMPTOM
     } else if waits_for_its_disk(member, log, log_finding) {
         SLOW_DISK_RANK

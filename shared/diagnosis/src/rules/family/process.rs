@@ -344,7 +344,7 @@ fn advise_next_step(
         return finding.with_remedy(text);
     }
     let text = "Check its log to see why it stopped. No quorum is confirmed, so start it only if \
-                the dry run shows that it still has its data.";
+                the dry run says to start it.";
     finding
         .with_remedy(text)
         .with_command(view.recover_dry_run_command())

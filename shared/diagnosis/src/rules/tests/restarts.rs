@@ -132,7 +132,8 @@ fn with_new_ca() -> Observation {
 
 #[test]
 fn no_restart_is_printed_for_a_ca_that_the_peers_may_not_share() {
-    let (mut new_key, mut unread) = (with_new_ca(), with_new_ca());
+    let [mut new_key, mut unread, mut bundle] = [(); 3].map(|()| with_new_ca());
+    nodes::host(&mut bundle, 3).certificates[0].signing = None;
     nodes::host(&mut new_key, 2).certificates[0]
         .facts
         .public_key_sha256 = Some("02".to_owned());
@@ -140,6 +141,7 @@ fn no_restart_is_printed_for_a_ca_that_the_peers_may_not_share() {
     for (observation, reason) in [
         (new_key, "another key than the one on etcd-n2"),
         (unread, "that of etcd-n3"),
+        (bundle, "on etcd-n3 is a bundle"),
     ] {
         let remedy = findings(observation).remove(0).remedy;
         assert!(remedy.text.contains(reason), "{remedy:?}");
@@ -398,4 +400,35 @@ fn the_members_that_a_stopped_forced_member_left_keep_running() {
     view.files_differ = true;
     let stopped = Vec::from_iter(view.members.iter().map(|it| view.must_stay_stopped(it)));
     assert_eq!(stopped, [false, false, true]);
+    let refusal = crate::blockers::would_fail(&view, &view.members[0]).unwrap();
+    assert!(!refusal.remedy.contains("stop"), "{refusal:?}");
+}
+
+#[test]
+fn a_renewal_on_kubeadm_first_ends_a_forced_member() {
+    for manifest in [ACTIVE_MANIFEST, STOPPED_MANIFEST] {
+        let (_, commands) = procedure(on_kubeadm(with_one_expired(FORCED), manifest));
+        let (first, rest) = commands.split_once("&&").unwrap();
+        assert!(
+            first.contains("pkill -KILL") && rest.contains("certs renew"),
+            "{commands}"
+        );
+    }
+}
+
+#[test]
+fn no_address_is_changed_while_a_member_responds_as_another_cluster() {
+    let mut observation = nodes::with_moved_members(3, &[3]);
+    member_mut(&mut observation, 2)
+        .listed
+        .as_mut()
+        .unwrap()
+        .id
+        .0 += 100;
+    let (text, commands) = procedure(observation);
+    assert!(
+        text.contains("etcd-n2 responds as another cluster"),
+        "{text}"
+    );
+    assert_eq!(commands, "kubectl etcd-health --ssh n1");
 }

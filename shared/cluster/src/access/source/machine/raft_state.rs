@@ -8,7 +8,7 @@ use diagnosis::model::{LogContent, MemberId, ProcessObservation, StorageFacts, S
 use etcd_files::{BOOTSTRAP_TERM, EntryId, WalTail, parse_segment_name, read_removed_members};
 use machine::Machine;
 
-use crate::access::nodes::{DiscoveredNode, DiscoveredNodes};
+use crate::access::nodes::DiscoveredNodes;
 
 /// Returns `None` if the write-ahead log cannot be read.
 pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Option<StoredRaftState> {
@@ -60,11 +60,7 @@ pub async fn leader_has_entry(
     entry: EntryId,
 ) -> Option<bool> {
     let machine = nodes.machine(&leader.seen_on)?;
-    let runs_leader = |node: &DiscoveredNode| match &node.machine {
-        Ok(machine) => machine.name() == leader.seen_on,
-        Err(_) => false,
-    };
-    let installation = nodes.all().into_iter().find(runs_leader)?.installation;
+    let installation = nodes.installation(&leader.seen_on);
     let wal_dir = super::storage::wal_directory(&machine, installation.as_ref(), leader).await?;
     let names = machine.list(&wal_dir).await.ok()?;
     let name = names.iter().rfind(|name| {

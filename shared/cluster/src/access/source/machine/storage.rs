@@ -5,14 +5,17 @@
 
 use std::io::ErrorKind;
 use std::sync::Arc;
+use std::time::Duration;
 
 use diagnosis::model::{
-    FileAccess, Ownership, ProcessKind, ProcessObservation, ProcessState, StorageFacts, WalIdentity,
+    Distribution, FileAccess, Ownership, ProcessKind, ProcessObservation, ProcessState,
+    StorageFacts, WalIdentity,
 };
 use kubernetes::pod_from_yaml;
 use machine::Machine;
 use machine::systemd::Unit;
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
 use super::disk_usage;
 use crate::access::nodes::Installation;
@@ -79,27 +82,38 @@ pub(super) async fn wal_directory(
     }
 }
 
-/// Reads the storage of a process that is down or restarting, has an expired certificate, or has logged denied
-/// access or a full disk. Returns `None` for any other, or if its directories cannot be located.
-pub(super) async fn read(
+fn has_logged(process: &ProcessObservation, text: &str) -> bool {
+    let mut lines = process.log.value().into_iter().flat_map(|log| &log.lines);
+    lines.any(|line| line.contains(text))
+}
+
+/// Whether the process is down or restarting, or has logged denied access or a full disk.
+pub(super) fn may_have_fault(process: &ProcessObservation) -> bool {
+    process.state != ProcessState::Running
+        || process.has_just_restarted(jiff::Timestamp::now())
+        || has_logged(process, "permission denied")
+        || has_logged(process, "no space left")
+}
+
+/// Adds the state of its files to `process`, as far as they can be located and read in time.
+pub async fn attach_storage(
+    machine: &Arc<dyn Machine>,
+    installation: Option<&Installation>,
+    process: &mut ProcessObservation,
+    call_timeout: Duration,
+) {
+    if let Ok(Some(mut facts)) = timeout(call_timeout, read(machine, installation, process)).await {
+        let read = Box::pin(super::raft_state::read(machine.as_ref(), &facts));
+        facts.raft = timeout(call_timeout, read).await.unwrap_or_default();
+        process.host.get_or_insert_default().storage = Some(facts);
+    }
+}
+
+async fn read(
     machine: &Arc<dyn Machine>,
     installation: Option<&Installation>,
     process: &ProcessObservation,
 ) -> Option<StorageFacts> {
-    let has_logged = |text: &str| {
-        let mut lines = process.log.value().into_iter().flat_map(|log| &log.lines);
-        lines.any(|line| line.contains(text))
-    };
-    let (is_denied, is_full) = (has_logged("permission denied"), has_logged("no space left"));
-    let now = jiff::Timestamp::now();
-    let is_up = process.state == ProcessState::Running && !process.has_just_restarted(now);
-    // A member with expired certificates cannot be asked, and a renewal reconnects it to its peers.
-    let mut certificates = process.host.iter().flat_map(|host| &host.certificates);
-    let has_expired = certificates.any(|file| file.facts.not_after <= now)
-        || has_logged("certificate has expired");
-    if is_up && !is_denied && !is_full && !has_expired {
-        return None;
-    }
     let data_dir = process.config.get("data-dir")?;
     let context = ProcessContext::read(machine, installation, process).await?;
     // etcd must be able to enter each parent. Only those that exist on the node can be checked.
@@ -127,7 +141,7 @@ pub(super) async fn read(
     for path in facts.wal_dir.iter().chain([&member_dir]) {
         etcd_dirs.extend(machine.real_path(path).await);
     }
-    if is_full {
+    if has_logged(process, "no space left") {
         facts.file_system = disk_usage::read(machine, &facts.data_dir, &etcd_dirs).await;
     }
     if let Some(user) = context.user {
@@ -213,8 +227,8 @@ async fn container_context(
 
 /// Reads the user and the `hostPath` mounts from a static pod's manifest.
 async fn pod_context(machine: &dyn Machine, installation: &Installation) -> Option<ProcessContext> {
-    if installation.manifest_directory().is_none() {
-        // Only RKE2 has a pod without a known manifest. It mounts the data directory at the same path.
+    if installation.distribution == Some(Distribution::Rke2) {
+        // RKE2 generates its manifest, which mounts the data directory at the same path.
         return Some(ProcessContext::default());
     }
     let spec = pod_from_yaml(&machine.read_text(&installation.file).await.ok()?)?.spec?;

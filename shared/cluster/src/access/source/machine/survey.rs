@@ -57,11 +57,8 @@ pub async fn survey(
         }
     }
     let reads = survey.processes.iter_mut().map(async |process| {
-        let read = storage::read(machine, installation, process);
-        if let Ok(Some(mut storage_facts)) = timeout(call_timeout, read).await {
-            let read = Box::pin(super::raft_state::read(machine.as_ref(), &storage_facts));
-            storage_facts.raft = timeout(call_timeout, read).await.unwrap_or_default();
-            process.host.get_or_insert_default().storage = Some(storage_facts);
+        if storage::may_have_fault(process) {
+            storage::attach_storage(machine, installation, process, call_timeout).await;
         }
         let read = storage::recovery_run(machine, process);
         if let Ok(Some(run)) = timeout(call_timeout, read).await {

@@ -1,19 +1,43 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Checks that the leader has what each stopped member had committed. It does not if the running
-//! members went back to older data.
+//! Examines the files of the members that did not respond.
 
 use std::time::Duration;
 
-use diagnosis::model::{MemberObservation, Observation, ProcessObservation, StoredRaftState};
+use diagnosis::model::{
+    MemberObservation, Observation, ProcessObservation, ProcessState, StoredRaftState,
+};
 use futures_util::future::join_all;
 
-use crate::access::leader_has_entry;
 use crate::access::nodes::DiscoveredNodes;
+use crate::access::{attach_storage, leader_has_entry};
 
 /// A comparison takes about fifteen small reads, one after another.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Reads the files of the running members that did not respond. Such a member may have been forced or
+/// restored, and the repair of its address or certificate would reconnect it to its peers.
+pub(super) async fn read_unresponsive(observation: &mut Observation, nodes: &DiscoveredNodes) {
+    let mut reads = Vec::new();
+    for member in observation.members.iter_mut().filter(|it| !it.answered()) {
+        if let Some(process) = &mut member.process
+            && process.state == ProcessState::Running
+            && let Some(host) = &process.host
+            // If its database was moved or deleted, the directory does not show what the process serves.
+            && (host.storage.is_none() && host.displaced_database.is_none())
+            && let Some(machine) = nodes.machine(&process.seen_on)
+        {
+            let installation = nodes.installation(&process.seen_on);
+            reads.push(async move {
+                attach_storage(&machine, installation.as_ref(), process, TIMEOUT).await;
+            });
+        }
+    }
+    join_all(reads).await;
+}
+
+/// Checks that the leader has what each stopped member had committed. It does not if the running
+/// members went back to older data.
 pub(super) async fn compare(observation: &mut Observation, nodes: &DiscoveredNodes) {
     let Some(leader) = &leader_process(observation).cloned() else {
         return;
