@@ -264,7 +264,11 @@ impl Commands<'_> {
         if process.has_kubeadm_manifest() {
             return Some(self.on_node_of(process, &static_pod_stop_script()));
         }
-        (!process.is_kubelet_managed()).then(|| match process.kind {
+        // This can be a static pod whose manifest was moved to an unknown place.
+        let lacks_unit = process.kind == ProcessKind::LocalProcess
+            && process.state == ProcessState::Running
+            && process.host.as_ref().is_none_or(|host| host.unit.is_none());
+        (!process.is_kubelet_managed() && !lacks_unit).then(|| match process.kind {
             ProcessKind::LocalProcess => self.systemd(process, "systemctl stop"),
             _ => self.on_container(process, "stop"),
         })

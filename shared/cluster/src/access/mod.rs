@@ -24,4 +24,4 @@ pub use source::docker::container::process_from_inspect;
 pub use source::docker::targets as engine_targets;
 pub use source::machine::logs::{PodLog, file_tail, pod_logs};
 pub use source::machine::{RunningServer, running_servers};
-pub(crate) use source::machine::{attach_storage, leader_has_entry};
+pub(crate) use source::machine::{attach_open_storage, attach_storage, leader_has_entry};

@@ -5,12 +5,12 @@
 use std::time::Duration;
 
 use diagnosis::model::{
-    MemberObservation, Observation, ProcessObservation, ProcessState, StoredRaftState,
+    Distribution, MemberObservation, Observation, ProcessObservation, ProcessState, StoredRaftState,
 };
 use futures_util::future::join_all;
 
 use crate::access::nodes::DiscoveredNodes;
-use crate::access::{attach_storage, leader_has_entry};
+use crate::access::{attach_open_storage, attach_storage, leader_has_entry};
 
 /// A comparison takes about fifteen small reads, one after another.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -22,14 +22,23 @@ pub(super) async fn read_unresponsive(observation: &mut Observation, nodes: &Dis
     for member in observation.members.iter_mut().filter(|it| !it.answered()) {
         if let Some(process) = &mut member.process
             && process.state == ProcessState::Running
-            && let Some(host) = &process.host
             // If its database was moved or deleted, the directory does not show what the process serves.
-            && (host.storage.is_none() && host.displaced_database.is_none())
+            && process.host.as_ref().is_none_or(|it| it.displaced_database.is_none())
             && let Some(machine) = nodes.machine(&process.seen_on)
         {
             let installation = nodes.installation(&process.seen_on);
             reads.push(async move {
-                attach_storage(&machine, installation.as_ref(), process, TIMEOUT).await;
+                // k3s has no separate etcd process.
+                if installation
+                    .as_ref()
+                    .is_some_and(|it| it.distribution == Some(Distribution::K3s))
+                {
+                    attach_storage(&machine, installation.as_ref(), process, TIMEOUT).await;
+                } else {
+                    // After a failure, the advice says that the files were not checked.
+                    let _ =
+                        tokio::time::timeout(TIMEOUT, attach_open_storage(&machine, process)).await;
+                }
             });
         }
     }

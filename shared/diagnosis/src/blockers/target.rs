@@ -92,7 +92,19 @@ fn identity_mismatch(candidate: &Candidate<'_>) -> Option<Refusal> {
                   `--initial-advertise-peer-urls`. If the member has moved permanently, update \
                   the member list instead.";
     let update = format!("member update {} --peer-urls={}", entry.id, quote(&urls));
-    Some(Refusal::new(id, sentence, remedy).with_commands([candidate.etcdctl(&update)]))
+    let (view, mut refusal) = (&candidate.view, Refusal::new(id, sentence, remedy));
+    let Some(member) = view.member(entry.id) else {
+        return Some(refusal);
+    };
+    // The update makes the other members connect to it, and a forced member would then make them exit.
+    if let Some(stop) = view.stop_before_member_update(member) {
+        refusal.remedy = stop.text;
+        return Some(refusal.with_commands(stop.commands));
+    }
+    refusal
+        .remedy
+        .extend(view.unchecked_reconnection_warning(std::slice::from_ref(member)));
+    Some(refusal.with_commands([candidate.etcdctl(&update)]))
 }
 
 /// Refuses if the process at the target's address serves a cluster on other nodes.

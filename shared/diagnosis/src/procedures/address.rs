@@ -6,9 +6,9 @@
 
 use base::shell::quote;
 
-use crate::model::{CertificateRole, Distribution, ProcessKind, Remedy, Via};
+use crate::model::{CertificateRole, Distribution, ProcessKind, ProcessState, Remedy, Via};
 use crate::script::chain_if_any;
-use crate::view::{AddressChange, ClusterView, MemberView, host, is_loopback, labels};
+use crate::view::{AddressChange, ClusterView, MemberView, host, is_loopback};
 
 impl<'a> ClusterView<'a> {
     /// Returns one remedy for all moved members, because the steps depend on each other. It prefers the
@@ -18,14 +18,13 @@ impl<'a> ClusterView<'a> {
         &self,
         moves: &[(&MemberView<'a>, AddressChange)],
     ) -> Remedy {
-        let listed = self.listed().map(|(_, member)| member);
-        let separate = labels(listed.filter(|it| it.observed.answered() && !it.answers_as_listed));
-        if !separate.is_empty() {
-            let text = format!(
-                "Do not change any address yet: etcd on {separate} responds as another cluster, and could make \
-                 the other members exit once it reconnects. Stop it, and run the check again."
-            );
-            return Remedy::new(text, [self.commands().health_command()]);
+        // `rules::precautions` puts the stop of any other unsafe member before the commands.
+        for (_, member) in self.listed() {
+            if (member.observed.answered() || member.has_lost_its_data())
+                && let Some(stop) = self.stop_before_member_update(member)
+            {
+                return stop;
+            }
         }
         let procedures = self.observation.procedures();
         // A member that is listed at a loopback address has not moved. A restore left that entry.
@@ -36,7 +35,9 @@ impl<'a> ClusterView<'a> {
             (true, false) => {
                 "The simplest repair is to give each node its old address again, if that is still free."
             }
-            (true, true) => "etcd already uses the new address.",
+            (true, true) => {
+                "etcd is already configured for the new address. Make sure that the rest of its node is too."
+            }
             (false, _) => "Correct the member list. The data is not changed.",
         });
         // The old address is not offered, because it would also let a member in a crash loop start.
@@ -89,6 +90,31 @@ impl<'a> ClusterView<'a> {
         text.extend(self.manual_restart_note(&restarted));
         text.extend(procedures.caveat());
         Remedy::new(text, chain_if_any(commands).into_iter().chain(final_check))
+    }
+
+    /// Advises stopping a member that must not reach its peers, unless it is already stopped.
+    pub(crate) fn stop_before_member_update(&self, member: &MemberView<'_>) -> Option<Remedy> {
+        let is_stopped = matches!(
+            member.process_state(),
+            ProcessState::Exited | ProcessState::Created
+        );
+        let reason = if member.observed.answered() && !member.answers_as_listed {
+            "responds as another cluster"
+        } else if !is_stopped && self.must_stay_stopped(member) {
+            "must not reconnect to the other members with its current files"
+        } else {
+            return None;
+        };
+        let text = format!(
+            "Do not change any address yet, because {} {reason}. Stop it, and run the check again.",
+            member.label()
+        );
+        let process = member.observed.process.as_ref();
+        let stop = process.and_then(|it| self.commands().stop_command(it));
+        Some(Remedy::new(
+            text,
+            stop.into_iter().chain([self.commands().health_command()]),
+        ))
     }
 
     fn needs_recovery_at_new_addresses(&self) -> bool {

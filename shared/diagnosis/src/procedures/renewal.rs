@@ -160,7 +160,7 @@ impl<'a> ClusterView<'a> {
                 groups[1..].join(" or ")
             ));
         }
-        // Only one certificate of a bundle is recorded, and a bundle has no means of being reissued.
+        // Only one certificate of a bundle is recorded. Every other CA file has `request` or `signing`.
         let is_bundle = |it: &CertificateFile| {
             it.role == CertificateRole::Ca && it.request.is_none() && it.signing.is_none()
         };

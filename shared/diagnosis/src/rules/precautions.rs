@@ -32,8 +32,8 @@ impl ClusterView<'_> {
             && self.conflicts_with_running_members(member)
         {
             // `unsafe_start` covers a member that is down while the others have a quorum.
-            "must not start, because its files do not match the running members, as after a restore or \
-             --force-new-cluster"
+            "must not start or reconnect, because its files do not match the running members, as after a \
+             restore or --force-new-cluster"
         } else if lacks_quorum && self.has_left_running_members(member) {
             "must not reconnect to the other members, because its files show a restore, a wipe or \
              --force-new-cluster"
@@ -46,6 +46,9 @@ impl ClusterView<'_> {
             && (!process.is_kubelet_managed() || process.has_stopped_manifest());
         let stop = self.commands().stop_command(process);
         let action = match stop {
+            None if process.state == ProcessState::Running => {
+                "Before you change anything else, keep it from restarting and end its process."
+            }
             None => "Keep the kubelet from starting it before you change anything else.",
             Some(_) if is_stopped => "Leave it stopped.",
             Some(_) => "Stop it before you change anything else, and leave it stopped.",
@@ -60,6 +63,20 @@ impl ClusterView<'_> {
         member.process_state() == ProcessState::Running
             && member.storage().is_some()
             && stopped.any(|it| self.has_left_running_members(it))
+    }
+
+    /// Warns about those of the members that may be running, do not respond, and whose files were not read.
+    pub(crate) fn unchecked_reconnection_warning(
+        &self,
+        members: &[MemberView<'_>],
+    ) -> Option<String> {
+        let names = labels(members.iter().filter(|it| {
+            let is_read = it.storage().is_some_and(|storage| storage.raft.is_some());
+            !it.observed.answered() && !it.is_down() && !is_read
+        }));
+        (self.members.len() > 1 && !names.is_empty()).then(|| {
+            format!(" The data of {names} was not checked. First stop any member that was restored or forced.")
+        })
     }
 
     pub(crate) fn must_stay_stopped(&self, member: &MemberView<'_>) -> bool {
@@ -91,6 +108,9 @@ impl ClusterView<'_> {
         // Its open connections may still serve a quorum, and the renewal compares its files first.
         let awaits_renewal = member.process_state() == ProcessState::Running
             && member.storage().is_some()
+            && member
+                .host()
+                .is_some_and(|host| !host.certificates.is_empty())
             && self.may_have_expired_certificate(member);
         if self.may_start_members() || member.observed.answered() || awaits_renewal {
             return None;
@@ -121,8 +141,8 @@ pub(super) fn keep_unsafe_members_stopped(view: &ClusterView<'_>, findings: &mut
         // Replace the usual remedy, which starts every member with the fault, including this one.
         let starts_member = |it: &Finding| {
             let is_safe = has_procedure(it) && procedure_can_skip(view, member);
-            let affects_member = fault_ids.contains(&it.id) || (is_running && has_procedure(it));
-            is_outage_cause(it) && affects_member && !is_safe
+            let repairs_member = is_outage_cause(it) && fault_ids.contains(&it.id);
+            (repairs_member || (is_running && has_procedure(it))) && !is_safe
         };
         for finding in findings.iter_mut().filter(|it| starts_member(it)) {
             finding.remedy = if view.may_start_members() {
@@ -145,6 +165,12 @@ pub(super) fn keep_unsafe_members_stopped(view: &ClusterView<'_>, findings: &mut
     }
     if precautions.is_empty() {
         warn_before_ending_outage(view, findings);
+    }
+    for finding in findings.iter_mut().filter(|it| has_procedure(it)) {
+        finding
+            .remedy
+            .text
+            .extend(view.unchecked_reconnection_warning(&view.members));
     }
     // Each precaution is inserted at the front, so going backwards keeps the members' order.
     for (subject, precaution) in precautions.iter().rev() {

@@ -146,7 +146,7 @@ impl<'a> MemberView<'a> {
         }
         // Without access to the node, the evidence is that etcd listens only on the new address
         // and that its peer port did not answer.
-        self.host().is_none()
+        self.host().is_none_or(|host| host.addresses.is_empty())
             && listed.parse::<IpAddr>().is_ok()
             && self.configured_hosts("listen-peer-urls") == [advertised]
             && !self.peer_port_answered()

@@ -322,7 +322,7 @@ fn advise_next_step(
         return finding.with_remedy(text).with_command(plan);
     }
     // The kubelet deletes the log of a pod whose manifest is gone.
-    if process.has_stopped_manifest() {
+    if is_stopped && process.has_stopped_manifest() {
         finding = finding.with_remedy(
             "If a repair moved its manifest, resume that repair. Otherwise, start the member.",
         );
@@ -486,6 +486,14 @@ fn unlisted_process(
         NON_MEMBER
             .finding(member.subject(), cause)
             .with_severity(Severity::Critical)
+            .with_remedy(remedy)
+    } else if view.quorum.voters == 1 {
+        let cause =
+            "it belongs to another cluster, or was removed, for example by --force-new-cluster";
+        let remedy =
+            "Keep its data. After a forced start, it may still serve the original cluster.";
+        NON_MEMBER
+            .finding(member.subject(), cause)
             .with_remedy(remedy)
     } else {
         let cause = "it belongs to a removed member or to another cluster";

@@ -430,5 +430,36 @@ fn no_address_is_changed_while_a_member_responds_as_another_cluster() {
         text.contains("etcd-n2 responds as another cluster"),
         "{text}"
     );
+    assert!(
+        commands.contains("systemctl stop") && !commands.contains("update"),
+        "{commands}"
+    );
+}
+
+#[test]
+fn no_finding_updates_the_address_of_a_running_forced_member() {
+    let mut observation = nodes::cluster_over_ssh(3, None);
+    nodes::set_urls(&mut observation, 3, "10.0.0.9", "10.0.0.9");
+    nodes::set_addresses(&mut observation, 3, &["10.0.0.9"]);
+    member_mut(&mut observation, 3).member_list =
+        Probe::answered(vec![listed(3)], std::time::Duration::ZERO);
+    let findings = findings(observation);
+    assert!(
+        findings[0].remedy.text.contains("not-the-member"),
+        "{findings:?}"
+    );
+    let mut commands = findings.iter().flat_map(|it| it.remedy.all_commands());
+    assert!(
+        !commands.any(|it| it.contains("member update")),
+        "{findings:?}"
+    );
+}
+
+#[test]
+fn a_renewal_is_withheld_if_a_forced_process_has_no_stop_command() {
+    let mut observation = with_one_expired(FORCED);
+    nodes::host(&mut observation, 3).unit = None;
+    let (text, commands) = procedure(observation);
+    assert!(text.contains("end its process"), "{text}");
     assert_eq!(commands, "kubectl etcd-health --ssh n1");
 }

@@ -21,5 +21,5 @@ mod tests;
 pub use distributions::{InstallationSearch, find_installation};
 pub use process::{RunningServer, running_servers};
 pub use raft_state::leader_has_entry;
-pub use storage::attach_storage;
+pub use storage::{attach_open_storage, attach_storage};
 pub use survey::{Survey, survey};

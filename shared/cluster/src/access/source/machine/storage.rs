@@ -4,6 +4,7 @@
 //! whether etcd's user may access it. For any member, it also reads which recovery has locked the data.
 
 use std::io::ErrorKind;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,13 +12,14 @@ use diagnosis::model::{
     Distribution, FileAccess, Ownership, ProcessKind, ProcessObservation, ProcessState,
     StorageFacts, WalIdentity,
 };
+use etcd_api::config::may_share_cluster;
 use kubernetes::pod_from_yaml;
 use machine::Machine;
 use machine::systemd::Unit;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::disk_usage;
+use super::{disk_usage, running_servers};
 use crate::access::nodes::Installation;
 use crate::access::nodes::mounts::{host_path, mounts};
 
@@ -109,6 +111,48 @@ pub async fn attach_storage(
     }
 }
 
+/// Adds the raft state of a running process. It reads the files as the process sees them, because the manifest
+/// or the unit may have been changed or moved since the start.
+pub async fn attach_open_storage(
+    machine: &Arc<dyn Machine>,
+    process: &mut ProcessObservation,
+) -> Option<()> {
+    let mut servers = running_servers(machine.as_ref()).await.ok()?;
+    servers.retain(|it| {
+        it.config.get("name") == process.config.get("name")
+            && may_share_cluster(&it.config, &process.config)
+    });
+    let [server] = &servers[..] else { return None };
+    let path = |flag| {
+        let path = server.config.get(flag).filter(|it| !it.is_empty())?;
+        let base = if path.starts_with('/') { "root" } else { "cwd" };
+        Some(format!(
+            "/proc/{}/{base}/{}",
+            server.pid,
+            path.trim_matches('/')
+        ))
+    };
+    let open = StorageFacts {
+        data_dir: path("data-dir")?,
+        wal_dir: path("wal-dir"),
+        ..StorageFacts::default()
+    };
+    let default_wal_dir = format!("{}/member/wal", open.data_dir);
+    let identity = read_identity(
+        machine.as_ref(),
+        open.wal_dir.as_ref().unwrap_or(&default_wal_dir),
+    )
+    .await?;
+    let raft = super::raft_state::read(machine.as_ref(), &open).await;
+    let facts = process
+        .host
+        .get_or_insert_default()
+        .storage
+        .get_or_insert(open);
+    (facts.identity, facts.raft) = (Some(identity), raft);
+    Some(())
+}
+
 async fn read(
     machine: &Arc<dyn Machine>,
     installation: Option<&Installation>,
@@ -116,6 +160,13 @@ async fn read(
 ) -> Option<StorageFacts> {
     let data_dir = process.config.get("data-dir")?;
     let context = ProcessContext::read(machine, installation, process).await?;
+    // With another mount inside the data directory, the node's directory does not show what etcd would open.
+    for part in ["member/wal", "member/snap/db"] {
+        let mounted = context.host_path(&format!("{data_dir}/{part}"))?;
+        if Path::new(&mounted) != Path::new(&context.host_path(data_dir)?).join(part) {
+            return None;
+        }
+    }
     // etcd must be able to enter each parent. Only those that exist on the node can be checked.
     let parents = data_dir.trim_end_matches('/').rmatch_indices('/');
     let parents: Vec<_> = parents
