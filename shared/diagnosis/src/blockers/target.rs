@@ -101,6 +101,9 @@ fn identity_mismatch(candidate: &Candidate<'_>) -> Option<Refusal> {
         refusal.remedy = stop.text;
         return Some(refusal.with_commands(stop.commands));
     }
+    if view.must_stay_stopped(member) {
+        refusal.remedy += " Leave the member stopped until you replace it.";
+    }
     refusal
         .remedy
         .extend(view.unchecked_reconnection_warning(std::slice::from_ref(member)));

@@ -49,7 +49,7 @@ pub(crate) fn static_pod_stop_script() -> String {
 /// Says how to let the plugins check the member. Moving the manifest back would start it unchecked.
 pub fn moved_manifest_hint() -> String {
     format!(
-        "If you stopped etcd on kubeadm by moving its manifest, make sure that the file is at \
+        "If etcd was stopped on kubeadm by moving its manifest, make sure that the file is at \
          {STOPPED_MANIFEST} on each such node, creating the directory if necessary. etcd then stays stopped, \
          and its data can be checked."
     )

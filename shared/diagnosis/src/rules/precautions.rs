@@ -145,7 +145,7 @@ pub(super) fn keep_unsafe_members_stopped(view: &ClusterView<'_>, findings: &mut
             (repairs_member || (is_running && has_procedure(it))) && !is_safe
         };
         for finding in findings.iter_mut().filter(|it| starts_member(it)) {
-            finding.remedy = if view.may_start_members() {
+            finding.remedy = if view.may_start_members() || is_running {
                 Remedy::new(
                     "Then run the check again.",
                     [view.commands().health_command()],

@@ -35,7 +35,9 @@ fn unknown_address(member: &MemberView<'_>) -> Option<SkippedChecks> {
     (member.host().is_some() && member.node_addresses().is_empty()).then(|| SkippedChecks {
         checks: vec!["address".to_owned()],
         members: vec![member.label().to_owned()],
-        reason: "`ip` is not installed on the node, or lists no address".to_owned(),
+        reason:
+            "`ip` is not installed or lists no address, or etcd's unit or manifest was not found"
+                .to_owned(),
     })
 }
 

@@ -20,9 +20,10 @@ pub fn wording(container: &str) -> NodeWording {
         rejoin_advice: "`rke up` for RKE, the `recover-control-plane.yml` playbook for kubespray"
             .to_owned(),
         not_started_advice: String::new(),
-        certificates: "renew it first with the distribution's own command (`rke cert rotate`, \
-                       kubespray's `cluster.yml` playbook)"
-            .to_owned(),
+        certificates:
+            "Renew the certificate with the distribution's own command (`rke cert rotate`, \
+                       kubespray's `cluster.yml` playbook)."
+                .to_owned(),
     }
 }
 

@@ -201,8 +201,11 @@ impl ServiceManager {
                 _ => join(["systemctl", "kill", "--signal=CONT", unit]),
             },
             rejoin_advice: "run the installer for that node again".to_owned(),
-            certificates: "Issue a new certificate with the tool that installed etcd, and restart the service.".to_owned(),
-            not_started_advice: format!("read its log on the node with `{}`", join(["journalctl", "--unit", unit])),
+            certificates: "Issue a new certificate with the tool that installed etcd.".to_owned(),
+            not_started_advice: format!(
+                "read its log on the node with `{}`",
+                join(["journalctl", "--unit", unit])
+            ),
             recreate: Some(recreate),
         }
     }

@@ -323,16 +323,20 @@ fn advise_next_step(
     }
     // The kubelet deletes the log of a pod whose manifest is gone.
     if is_stopped && process.has_stopped_manifest() {
-        finding = finding.with_remedy(
-            "If a repair moved its manifest, resume that repair. Otherwise, start the member.",
-        );
+        let otherwise = match command {
+            Some(_) => "start the member",
+            None => "check which data the manifest mounts before you move it back",
+        };
+        finding = finding.with_remedy(format!(
+            "If a repair moved its manifest, resume that repair. Otherwise, {otherwise}."
+        ));
     } else if process.state == ProcessState::Exited {
         finding = finding.with_command(view.commands().log_command(process));
     }
     if is_stopped && process.config.is_true("force-new-cluster") {
         return finding.with_remedy(
             "Do not start it yet. Remove force-new-cluster from its configuration first, or it \
-             removes all other members.",
+             removes all other members. Then run the check again.",
         );
     }
     if !is_stopped || view.may_start_members() {

@@ -27,7 +27,11 @@ pub(super) fn check(state: &TargetState) -> Option<Refusal> {
     Some(Refusal::new(
         RefusalId::CertificateAddress,
         format!("the certificate of {name} is not valid: {why}"),
-        /* remedy */ &*state.node.wording.certificates,
+        // A valid certificate reconnects a running member to its peers.
+        format!(
+            "If {name} was restored or forced, stop it first and leave it stopped. {}",
+            state.node.wording.certificates
+        ),
     ))
 }
 

@@ -35,7 +35,7 @@ fn refusal_sentence(setting: &str, facts: CertificateFacts) -> Option<String> {
     }];
     let mut all = refusals::check(&state, &options()).into_iter();
     let refusal = all.find(|refusal| refusal.id == refusals::RefusalId::CertificateAddress)?;
-    assert_eq!(refusal.remedy, "make it anew");
+    assert!(refusal.remedy.ends_with("leave it stopped. make it anew"));
     Some(refusal.sentence)
 }
 
