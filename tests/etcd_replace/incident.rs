@@ -76,6 +76,48 @@ fn the_broken_member_is_replaced_and_everything_of_the_old_one_is_kept() {
         .ok()
         .unwrap();
     assert_eq!(read.trim(), "value");
+    cleanup_refuses_a_mount(&stand, aside.file_name().unwrap().to_str().unwrap());
+}
+
+/// The old container is confirmed too, and is listed first, so it shows that nothing is deleted.
+fn cleanup_refuses_a_mount(stand: &Stand, directory: &str) {
+    let shell = |script: &str| {
+        stand
+            .lab
+            .node(1)
+            .run(["sh", "-ec", script])
+            .unwrap()
+            .ok()
+            .unwrap()
+    };
+    let (name, data) = (stand.name(1), format!("/var/lib/etcd/{directory}"));
+    let container = directory.replace("member.", "etcd-");
+    let cleanup = [
+        "cleanup",
+        &name,
+        "--confirm",
+        &container,
+        "--confirm",
+        &data,
+    ];
+    shell("mkdir -p /var/lib/other; touch /var/lib/other/file");
+    for (source, target) in [
+        ("-t tmpfs tmpfs", data.clone()),
+        ("--bind /var/lib/other", data.clone()),
+        ("--bind /var/lib/other", format!("{data}/wal")),
+        ("--bind /var/lib/other/file", format!("{data}/snap/db")),
+    ] {
+        shell(&format!("mount {source} {target}; touch {data}/marker"));
+        let state = || (shell(&format!("find {data}")), stand.containers(1));
+        let (before, output, after) = (state(), stand.replace(&cleanup), state());
+        shell(&format!("umount {target}"));
+        assert_eq!(before, after, "{source} {target}");
+        assert_eq!(output.code, Some(3), "{output:?}");
+        assert!(output.stderr.contains("(data-mount-point)"), "{output:?}");
+    }
+    let output = stand.replace(&cleanup);
+    assert_eq!(output.code, Some(0), "{output:?}");
+    assert_eq!(shell("ls /var/lib/etcd").trim(), "member");
 }
 
 #[test]

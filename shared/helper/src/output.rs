@@ -144,6 +144,9 @@ pub enum Outcome {
         path: String,
         was_there: bool,
     },
+    /// Data that was set aside contains no mount.
+    #[serde(rename = "check-aside")]
+    CheckAside {},
     /// Data that was set aside has been permanently removed.
     #[serde(rename = "remove-aside")]
     RemoveAside {

@@ -148,6 +148,17 @@ pub trait MemberManager {
     /// Lists the data and definitions that earlier runs set aside on this node.
     async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError>;
 
+    /// Refuses if removing the leftover would delete anything else.
+    async fn check_leftover(&self, leftover: &Leftover) -> Result<(), NodeError> {
+        // A container has no path.
+        if !leftover.inner_path.is_empty()
+            && let Some(files) = self.member_data(DataAccess::OwnFiles).await?
+        {
+            data::check_removable(&*files.runner, leftover).await?;
+        }
+        Ok(())
+    }
+
     /// Permanently removes one of the leftovers.
     async fn remove_leftover(&self, leftover: &Leftover) -> Result<(), NodeError> {
         match self.member_data(DataAccess::OwnFiles).await? {

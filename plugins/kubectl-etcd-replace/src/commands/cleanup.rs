@@ -10,7 +10,7 @@ use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::view::ClusterView;
 use engine::interrupt::{cancel_on_interrupt, read_line};
 use engine::journal::{Outcome, Run, load_runs};
-use node::Leftover;
+use node::{Leftover, NodeError};
 use operations::replace::Replacement;
 
 use crate::args::{RunArgs, open_with_spinner};
@@ -79,19 +79,30 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
                 .with_hint(format!("these items are set aside: {}", known.join(", "))),
         );
     }
-    let mut has_removed_any = false;
+    let mut confirmed = Vec::new();
     for leftover in &leftovers {
         if args.confirm.contains(&leftover.name)
             || (args.confirm.is_empty() && confirm_removal(printer, leftover).await?)
         {
+            match replacement.node.check_leftover(leftover).await {
+                Err(NodeError::Refused(refusal)) => {
+                    show::print_refusals(printer, &[*refusal]);
+                    return Ok(exit::REFUSED);
+                }
+                checked => checked?,
+            }
+            confirmed.push(&leftover.name);
+        }
+    }
+    for leftover in &leftovers {
+        if confirmed.contains(&&leftover.name) {
             replacement.node.remove_leftover(leftover).await?;
-            has_removed_any = true;
             printer.data(&format!("removed {}", leftover.name));
         } else {
             printer.data(&format!("kept    {}", leftover.name));
         }
     }
-    if has_removed_any {
+    if !confirmed.is_empty() {
         return Ok(exit::DONE);
     }
     let options = &replacement.context.options;

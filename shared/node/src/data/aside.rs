@@ -3,13 +3,17 @@
 //! Sets a member's data aside, which means renaming it to `PATH.before-STAMP` so that etcd starts
 //! without it. The stamp is a timestamp such as `20261122T101530Z`.
 
+use diagnosis::model::{Refusal, RefusalId};
 use jiff::Timestamp;
-use node_helper::Kind;
+use node_helper::{Kind, Outcome};
 
 use super::layout::DataPaths;
 use super::names;
-use crate::NodeError;
-use crate::transport::{HelperRunner, find_stat};
+use crate::transport::{HelperRunner, ensure_success, find_stat};
+use crate::{Leftover, NodeError};
+
+/// The Linux error number with which the helper reports a mount.
+const EXDEV: i32 = 18;
 
 /// Renames the member's data in place. Returns the old and new paths, including those that an
 /// interrupted run had already renamed.
@@ -40,6 +44,25 @@ pub async fn set_aside(
         renames.push((path, new_path));
     }
     Ok(renames)
+}
+
+/// Refuses if removing the leftover would reach the files of a mount.
+pub async fn check_removable(
+    runner: &dyn HelperRunner,
+    leftover: &Leftover,
+) -> Result<(), NodeError> {
+    let (place, path) = (runner.description(), &leftover.name);
+    let lines = runner
+        .run(&["check-aside", &leftover.inner_path], None)
+        .await?;
+    if let [Outcome::Failed { errno: EXDEV, .. }] = lines[..] {
+        let sentence =
+            format!("{place}: there is a mount at or below \"{path}\", so nothing was deleted");
+        let remedy =
+            "find it on the node with `findmnt --list`, unmount it, and run this command again";
+        return Err(Refusal::new(RefusalId::DataMountPoint, sentence, remedy).into());
+    }
+    ensure_success(place, lines).map(drop)
 }
 
 /// Permanently removes something that was set aside. The helper refuses any other path.

@@ -23,7 +23,7 @@ mod tls_files;
 mod version;
 
 pub use archive::{copy_to_aside_dir, list_copies, remove_copied};
-pub use aside::{remove_aside, set_aside};
+pub use aside::{check_removable, remove_aside, set_aside};
 pub use aside_dir::{missing as aside_dir_missing, unfit as aside_dir_unfit};
 pub use db_lock::{is_database_unused, lock_database};
 pub use inspect::{DataInspection, inspect, mount_point_obstacle, nested_mount_obstacle};

@@ -2,13 +2,15 @@
 
 //! `remove-aside PATH`: permanently removes data that was set aside (`NAME.before-STAMP`) or a copy
 //! of it (`etcd-before-STAMP`, with `.partial` if unfinished). STAMP is `YYYYMMDDTHHMMSSZ`. Refuses
-//! any other name, and never enters another file system.
+//! any other name, and removes nothing if there is a mount at or below PATH (`EXDEV`).
+//!
+//! `check-aside PATH` only makes those checks.
 
 use core::ffi::CStr;
 use core::mem::MaybeUninit;
 
-use rustix::fd::AsFd;
-use rustix::fs::{AtFlags, FileType, RawDir};
+use rustix::fd::{AsFd as _, BorrowedFd};
+use rustix::fs::{AtFlags, FileType, RawDir, StatxAttributes, StatxFlags};
 use rustix::io::{Errno, Result};
 
 use crate::arguments::Command;
@@ -20,38 +22,46 @@ const MAX_DEPTH: usize = 16;
 /// A copy command can outlive the plugin that sent it and still add files, so removal is retried.
 const MAX_RETRIES: usize = 64;
 
-pub fn run(args: Command) -> i32 {
-    let Some(path) = args.get(1) else {
-        return super::usage(b"remove-aside");
+#[derive(Clone, Copy, PartialEq)]
+pub enum Pass {
+    Check,
+    Remove,
+}
+
+pub fn run(args: Command, pass: Pass) -> i32 {
+    let name = match pass {
+        Pass::Check => "check-aside",
+        Pass::Remove => "remove-aside",
     };
-    let line = Line::new("remove-aside").text("path", path.to_bytes());
+    let Some(path) = args.get(1) else {
+        return super::usage(name.as_bytes());
+    };
+    let line = Line::new(name).text("path", path.to_bytes());
     if !is_aside(path.to_bytes()) && !is_copy(path.to_bytes()) {
         return line.fail("not set aside", Errno::PERM);
     }
-    let mut removed = remove(path);
-    for _ in 0..MAX_RETRIES {
-        if removed != Err(Errno::NOTEMPTY) {
-            break;
+    let mut result = visit_root(path, Pass::Check);
+    if result.is_ok() && pass == Pass::Remove {
+        for _ in 0..MAX_RETRIES {
+            result = visit_root(path, pass);
+            if result != Err(Errno::NOTEMPTY) {
+                break;
+            }
         }
-        removed = remove(path);
     }
-    match removed {
-        Ok(()) | Err(Errno::NOENT) => line.flag("ok", true).print(),
-        Err(error) => return line.fail("remove", error),
+    match result {
+        Ok(()) | Err(Errno::NOENT) => line.flag("ok", true).succeed(),
+        Err(error) => line.fail("remove", error),
     }
-    crate::SUCCESS
 }
 
-fn remove(path: &CStr) -> Result<()> {
+fn visit_root(path: &CStr, pass: Pass) -> Result<()> {
     let cwd = rustix::fs::CWD;
     let stat = rustix::fs::statat(cwd, path, AtFlags::SYMLINK_NOFOLLOW)?;
     match FileType::from_raw_mode(stat.st_mode) {
-        FileType::Directory => {}
-        FileType::RegularFile => return rustix::fs::unlinkat(cwd, path, AtFlags::empty()),
-        _ => return Err(Errno::NOTDIR),
+        FileType::Directory | FileType::RegularFile => visit(cwd, path, stat.st_dev, pass, 0),
+        _ => Err(Errno::NOTDIR),
     }
-    remove_children(cwd, path, stat.st_dev, /* depth */ 0)?;
-    rustix::fs::unlinkat(cwd, path, AtFlags::REMOVEDIR)
 }
 
 /// Whether a path ends in `.before-` and a stamp.
@@ -77,30 +87,48 @@ fn strip_stamp(path: &[u8]) -> Option<&[u8]> {
     is_stamp.then_some(head)
 }
 
-/// Empties a directory recursively. Fails at an entry that is not on the file system `device`.
-fn remove_children(base_dir: impl AsFd, path: &CStr, device: u64, depth: usize) -> Result<()> {
+/// Checks or removes a tree. Fails at a mount, and at a directory that is not on `device`.
+fn visit(parent: BorrowedFd<'_>, path: &CStr, device: u64, pass: Pass, depth: usize) -> Result<()> {
     if depth > MAX_DEPTH {
         return Err(Errno::LOOP);
     }
-    let directory = files::open_directory(base_dir, path)?;
-    let mut buffer = [MaybeUninit::<u8>::uninit(); 8192];
-    let mut entries = RawDir::new(&directory, &mut buffer);
-    while let Some(entry) = entries.next() {
-        let entry = entry?;
-        let name = entry.file_name();
-        if name == c"." || name == c".." {
-            continue;
-        }
-        let stat = rustix::fs::statat(&directory, name, AtFlags::SYMLINK_NOFOLLOW)?;
-        if stat.st_dev != device {
+    let stat = rustix::fs::statat(parent, path, AtFlags::SYMLINK_NOFOLLOW)?;
+    let mut flags = AtFlags::empty();
+    if FileType::from_raw_mode(stat.st_mode) == FileType::Directory {
+        let directory = files::open_directory(parent, path)?;
+        if stat.st_dev != device || is_mounted_directory(directory.as_fd()) {
             return Err(Errno::XDEV);
         }
-        if FileType::from_raw_mode(stat.st_mode) == FileType::Directory {
-            remove_children(&directory, name, device, depth + 1)?;
-            rustix::fs::unlinkat(&directory, name, AtFlags::REMOVEDIR)?;
-        } else {
-            rustix::fs::unlinkat(&directory, name, AtFlags::empty())?;
+        let mut buffer = [MaybeUninit::<u8>::uninit(); 8192];
+        let mut entries = RawDir::new(&directory, &mut buffer);
+        while let Some(entry) = entries.next() {
+            let entry = entry?;
+            let name = entry.file_name();
+            if name != c"." && name != c".." {
+                match visit(directory.as_fd(), name, device, pass, depth + 1) {
+                    Err(Errno::NOENT) => {}
+                    result => result?,
+                }
+            }
         }
+        flags = AtFlags::REMOVEDIR;
+    } else if is_mounted_file(parent, path) {
+        return Err(Errno::XDEV);
     }
-    Ok(())
+    match pass {
+        Pass::Check => Ok(()),
+        Pass::Remove => rustix::fs::unlinkat(parent, path, flags),
+    }
+}
+
+/// A bind mount can have the device of its parent, and `statx` reports mounts only from Linux 5.8.
+/// Renaming "." always fails, but the kernel first checks that both paths are in one mount.
+fn is_mounted_directory(directory: BorrowedFd<'_>) -> bool {
+    rustix::fs::renameat(directory, c".", directory, c"../.") == Err(Errno::XDEV)
+}
+
+/// An older kernel does not report this, but it refuses to unlink such a file.
+fn is_mounted_file(parent: BorrowedFd<'_>, path: &CStr) -> bool {
+    rustix::fs::statx(parent, path, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::empty())
+        .is_ok_and(|statx| statx.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
