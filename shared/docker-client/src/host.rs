@@ -81,7 +81,10 @@ impl DockerHost {
 }
 
 fn without_password(value: &str) -> String {
-    let scheme_end = value.find("://").map_or(0, |index| index + "://".len());
+    let scheme_end = value
+        .find(':')
+        .filter(|&index| value[index..].starts_with("://"))
+        .map_or(0, |index| index + "://".len());
     let (scheme, rest) = value.split_at(scheme_end);
     if let Some((login, host)) = rest.rsplit_once('@')
         && let Some((user, _)) = login.split_once(':')
@@ -245,5 +248,10 @@ mod tests {
             assert!(!error.contains("secret"), "{error}");
             assert!(error.contains("u:…@host"), "{error}");
         }
+    }
+
+    #[test]
+    fn the_start_of_a_password_is_not_a_scheme() {
+        assert_eq!(without_password("me:a://b@host"), "me:…@host");
     }
 }
