@@ -86,7 +86,7 @@ pub async fn run(args: &SalvageArgs, printer: Printer) -> Result<u8, ShownError>
     let etcd = etcd.or_else(|| std::path::absolute(which::which("etcd").ok()?).ok());
     let report = tokio::select! {
         biased;
-        () = wait_for_sighup() => return Err(ShownError::new(Kind::Interrupted, "stopped by SIGHUP: nothing was changed")),
+        () = cli::system::hangup_signal() => return Err(ShownError::new(Kind::Interrupted, "stopped by SIGHUP: nothing was changed")),
         report = cancel_on_interrupt(rebuild(args, etcd.as_deref(), printer)) => report?,
     };
     match args.output {
@@ -237,27 +237,6 @@ async fn write_draft(
         Ok((salvage, summary))
     })
     .await
-}
-
-/// Returns at a SIGHUP, unless `nohup` has set that signal to be ignored. Without this, the signal would
-/// leave the scratch directory behind when there is no terminal.
-async fn wait_for_sighup() {
-    #[cfg(target_os = "linux")]
-    {
-        use tokio::signal::unix::{SignalKind, signal};
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        let ignored = status
-            .lines()
-            .find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
-        // The lowest bit of the mask is SIGHUP.
-        if ignored.is_some_and(|signals| signals & 1 == 0)
-            && let Ok(mut hangup) = signal(SignalKind::hangup())
-        {
-            hangup.recv().await;
-            return;
-        }
-    }
-    std::future::pending().await
 }
 
 /// Runs `work` on another thread, so that Ctrl-C is noticed, and shows its progress.

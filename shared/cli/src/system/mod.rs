@@ -16,4 +16,4 @@ pub use link::link_program;
 pub use lock::Lock;
 pub use private::{create_private_dir, private_executable, private_file, sync_dir};
 pub use prompt::{forbid_prompts, may_prompt};
-pub use signals::shutdown_signal;
+pub use signals::{hangup_signal, shutdown_signal};
