@@ -81,7 +81,7 @@ impl<'c> Timeline<'c> {
             self.scan_batch();
         }
         self.end_segment();
-        self.finished.extend(self.newer_segment);
+        self.finished.splice(..0, self.newer_segment);
         join_by_member(self.finished)
     }
 
@@ -121,11 +121,13 @@ impl<'c> Timeline<'c> {
         self.batch_bytes = 0;
         self.is_oldest_first = self.time_trend > 0;
         let reversed = self.is_newest_first(&batch);
+        let mut newer_segments = Vec::new();
         if reversed {
             batch.reverse();
             self.end_segment();
+            // `change_member` must not continue one of these with the older lines of this batch.
+            newer_segments = std::mem::take(&mut self.finished);
         }
-        let oldest_index = self.finished.len();
         for buffered in &batch {
             self.scan(&Line {
                 number: buffered.number,
@@ -149,8 +151,9 @@ impl<'c> Timeline<'c> {
             }
         }
         // Keep this batch's oldest segment, so that it can be appended to the next, older batch.
-        let has_segment = oldest_index < self.finished.len();
-        self.newer_segment = has_segment.then(|| self.finished.remove(oldest_index));
+        self.newer_segment = (!self.finished.is_empty()).then(|| self.finished.remove(0));
+        // Segments that end at the same time are joined in this order, so the older ones come first.
+        self.finished.append(&mut newer_segments);
         // Reset to the smallest newest-first trend, so that one oldest-first batch can change the direction.
         self.time_trend = -1;
     }

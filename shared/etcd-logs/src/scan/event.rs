@@ -300,6 +300,7 @@ impl Scanner<'_> {
             self.stats.starts += 1;
             let mut previous_run =
                 std::mem::replace(&mut self.run, Run::new(self.stats.starts, line_number));
+            self.run.first_start_step = step;
             self.run.inherit_alarms(self.catalogue, &mut previous_run);
             // k3s and RKE2 can restart etcd without exiting. In their logs, only a start of k3s or RKE2
             // itself counts towards a restart loop.

@@ -167,6 +167,7 @@ impl Scanner<'_> {
         self.stats.last_time = self.run.active.last_time().or(self.stats.last_time);
         other.run.summary.number = 1;
         other.stats.starts = 1;
+        other.first_start_step = other.run.first_start_step;
         // The new segment begins with its start, so no lines precede it.
         other.run_before_start = Some(Run::default());
         other

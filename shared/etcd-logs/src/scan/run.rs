@@ -65,6 +65,7 @@ pub(super) struct Run {
     /// etcd prints its start messages in a fixed order, and a step is a position in that order. This is the
     /// latest step that `Scanner::apply_start` saw, or 0 before any.
     pub(super) start_step: u8,
+    pub(super) first_start_step: u8,
     pub(super) active: Tallies,
     pub(super) resolved: Tallies,
     pub(super) panics: Vec<PanicTrace>,

@@ -156,6 +156,9 @@ impl Tally {
         if later.last_time().is_some() && later.last_time() < self.last_time() {
             std::mem::swap(self, &mut later);
         }
+        if later.first_time().is_some() && later.first_time() < self.first_time() {
+            self.first = later.first;
+        }
         later.clients.iter().for_each(|host| self.note_client(host));
         self.count += later.count;
         self.has_lines_without_peer |= later.has_lines_without_peer;
@@ -164,7 +167,10 @@ impl Tally {
             self.set_latest_sample(pattern_index, sample);
         }
         later.peers.iter().for_each(|peer| self.note_peer(peer));
-        later.recent.iter().for_each(|time| self.note_time(*time));
+        self.recent.extend(later.recent);
+        self.recent.make_contiguous().sort_unstable();
+        self.recent
+            .drain(..self.recent.len().saturating_sub(MAX_RECENT_TIMES));
     }
 
     /// Converts the tally to a `Hit`, its form in the scan's result. Returns `None` if it counted no line.

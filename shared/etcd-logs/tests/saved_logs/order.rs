@@ -77,3 +77,41 @@ fn two_copies_of_a_log_count_once() {
     let members = read_files(&[("journal", &log), ("syslog", &log)]).unwrap();
     assert_eq!(outcome(&members[0].diagnosis), outcome(&diagnose(&log)));
 }
+
+#[test]
+fn an_overlapping_part_does_not_replace_the_first_evidence() {
+    let seconds = [10, 20, 30, 60, 100, 40, 50];
+    let slow = seconds.map(|second| zap(second, "warn", "slow fdatasync", ""));
+    let found = diagnose(slow.concat()).cause.unwrap();
+    assert_eq!((found.first.line, found.last.line), (1, 5));
+}
+
+#[test]
+fn a_long_newest_first_log_of_two_members_keeps_the_order_within_a_second() {
+    let id = |id| format!(r#","local-member-id":"{id}""#);
+    let other = |second| zap(second, "warn", "slow fdatasync", &id("bb"));
+    let failure = id("aa") + r#","error":"wal: snapshot not found""#;
+    let log = [
+        other(9),
+        zap(10, "info", "ready to serve client requests", &id("aa")),
+        other(10).repeat(1500),
+        zap(10, "fatal", "discovery failed", &failure),
+        other(11),
+        other(12),
+    ]
+    .concat();
+    for log in [log.clone(), reversed(&log)] {
+        let members = read(log).unwrap();
+        assert_eq!(causes(&members), [("aa", "wal-snap"), ("bb", "slow-fsync")]);
+    }
+}
+
+#[test]
+fn a_start_that_follows_another_members_lines_is_counted_once() {
+    let run = |second, name| start(second, name, "3.5.19") + &ready(second + 1);
+    let begun = run(0, "b") + &zap(10, "info", "Running: ", "");
+    let rest = run(11, "b").replace("Running: ", "configuring peer listeners");
+    let members = read_files(&[("1", begun), ("2", run(5, "a") + &rest)]).unwrap();
+    let starts = members.iter().map(|it| it.diagnosis.window.stats.starts);
+    assert_eq!(Vec::from_iter(starts), [1, 2]);
+}
