@@ -43,6 +43,8 @@ pub enum SalvageError {
     NoRecords,
     #[error("etcd did not finish the replay in \"{}\"", path.display())]
     NotReplayed { path: PathBuf },
+    #[error("the log must be replayed, but no etcd has run on it")]
+    ReplaySkipped,
 }
 
 impl SalvageError {
@@ -66,9 +68,10 @@ impl Explain for SalvageError {
     fn kind(&self) -> Kind {
         match self {
             Self::Files(error) => error.kind(),
-            Self::Write { .. } | Self::NotReplayed { .. } | Self::OutOfMemory { .. } => {
-                Kind::Failed
-            }
+            Self::Write { .. }
+            | Self::NotReplayed { .. }
+            | Self::ReplaySkipped
+            | Self::OutOfMemory { .. } => Kind::Failed,
             Self::SingleSegment { .. } => Kind::Usage,
             Self::InUse { .. }
             | Self::DifferentClusters { .. }
@@ -103,7 +106,7 @@ impl Explain for SalvageError {
             Self::AuthUnreadable { .. } | Self::NoRecords => {
                 "add the files of another member or a recent backup, or restore that backup instead"
             }
-            Self::NotReplayed { .. } | Self::NeedsEtcd { .. } => {
+            Self::NotReplayed { .. } | Self::ReplaySkipped | Self::NeedsEtcd { .. } => {
                 "name an etcd of the cluster's version with `--etcd-binary FILE`"
             }
         };

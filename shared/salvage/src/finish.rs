@@ -45,9 +45,12 @@ impl Salvage {
         bump: Option<i64>,
         progress: ProgressCallback<'_>,
     ) -> Result<Summary, SalvageError> {
+        let not_replayed = || match replayed {
+            Some(path) => SalvageError::NotReplayed { path: path.into() },
+            None => SalvageError::ReplaySkipped,
+        };
         if self.needs_replay() && !replayed.is_some_and(is_replay_finished) {
-            let path = replayed.unwrap_or(snapshot).to_owned();
-            return Err(SalvageError::NotReplayed { path });
+            return Err(not_replayed());
         }
         let open = |path| BoltFile::open(path).map_err(SalvageError::reading(path));
         let replayed = replayed.map(open).transpose()?;
@@ -55,9 +58,7 @@ impl Salvage {
             Some(bolt) => current_auth_buckets(bolt),
             None => Some(self.plan.buckets.clone()),
         };
-        let auth_buckets = auth_buckets.ok_or_else(|| SalvageError::NotReplayed {
-            path: snapshot.to_owned(),
-        })?;
+        let auth_buckets = auth_buckets.ok_or_else(not_replayed)?;
         let requirements = self.auth_requirements();
         requirements.check(Some(&auth_buckets))?;
         // A database that is ahead of the result supplies the authentication data instead.

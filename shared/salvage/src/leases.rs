@@ -4,6 +4,8 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use etcd_files::Alarm;
+
 use crate::base_keys::{BaseKeyInputs, BaseRecord};
 use crate::keys::LeaseId;
 use crate::request::{Action, Request};
@@ -20,7 +22,12 @@ pub(crate) fn base_leases(
     let mut leases: BTreeMap<_, _> = inputs.buckets.leases().collect();
     let mut revoked_in_base = HashSet::new();
     let mut granted_by_replay = HashSet::new();
-    let mut has_alarm = alarm_active_at_log_start(inputs);
+    let stored = inputs.buckets.get("alarm").into_keys();
+    let requests = inputs.entries.iter().map(|entry| &entry.request);
+    let alarms = during_alarm(
+        stored.filter_map(|key| Alarm::parse(&key)).collect(),
+        requests,
+    );
     let mut revoked_later = HashSet::new();
     for entry in inputs.entries.iter().skip(inputs.applied) {
         if let Request::Revoke(lease) = entry.request {
@@ -32,10 +39,9 @@ pub(crate) fn base_leases(
     let may_exist = |lease| revoked_later.contains(&lease) || !inputs.buckets.is_readable("lease");
     // Apply the grants and revocations of the first `applied` entries, which the base contains. For later
     // entries, add the leases that their puts need during the replay.
-    for (position, entry) in inputs.entries.iter().enumerate() {
+    for (position, (entry, has_alarm)) in inputs.entries.iter().zip(alarms).enumerate() {
         let is_in_base = position < inputs.applied;
         match entry.request {
-            Request::Alarm { is_raised } => has_alarm = is_raised,
             // An alarm rejects grants.
             Request::Grant { .. } if has_alarm => {}
             Request::Grant { lease, ttl_seconds } if is_in_base => {
@@ -70,13 +76,47 @@ pub(crate) fn base_leases(
     leases
 }
 
-/// If the log disarms an alarm before it raises one, it began with that alarm. If it does neither, the stored
-/// alarms decide.
-fn alarm_active_at_log_start(inputs: &BaseKeyInputs<'_>) -> bool {
-    for entry in inputs.entries {
-        if let Request::Alarm { is_raised } = entry.request {
-            return !is_raised;
+/// For each request, whether any alarm is active. `active` holds the alarms that the database stores.
+fn during_alarm<'a>(
+    mut active: HashSet<Alarm>,
+    requests: impl DoubleEndedIterator<Item = &'a Request> + Clone,
+) -> impl Iterator<Item = bool> {
+    let set = |active: &mut HashSet<_>, alarm, is_active| match is_active {
+        true => active.insert(alarm),
+        false => active.remove(&alarm),
+    };
+    // Undo the requests, to find the alarms with which the log began.
+    for request in requests.clone().rev() {
+        if let Request::Alarm { alarm, is_raised } = *request {
+            set(&mut active, alarm, !is_raised);
         }
     }
-    !inputs.buckets.get("alarm").is_empty()
+    requests.map(move |request| {
+        if let Request::Alarm { alarm, is_raised } = *request {
+            set(&mut active, alarm, is_raised);
+        }
+        !active.is_empty()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn grants_are_rejected_until_the_last_alarm_is_disarmed() {
+        let [first, second] = [1, 2].map(|member| Alarm::from_wire(member, 1));
+        let requests = [
+            (first, true),
+            (second, true),
+            (first, false),
+            (second, false),
+        ];
+        let requests = requests.map(|(alarm, is_raised)| Request::Alarm { alarm, is_raised });
+        let active =
+            |stored, requests: &[Request]| Vec::from_iter(during_alarm(stored, requests.iter()));
+        assert_eq!(active(HashSet::new(), &requests), [true, true, true, false]);
+        assert_eq!(active(HashSet::new(), &requests[2..]), [true, false]);
+        assert_eq!(active([second].into(), &requests[2..3]), [true]);
+    }
 }

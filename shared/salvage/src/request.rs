@@ -2,6 +2,7 @@
 
 //! Decodes the request in a WAL entry. The WAL does not record whether the request took effect.
 
+use etcd_files::Alarm;
 use etcd_files::format::FullEntry;
 use etcd_files::format::messages::{
     ALARM_DEACTIVATE, ALARM_GET, AuthChange, COMPARE_EQUAL, COMPARE_MOD_REVISION, Compare, Delete,
@@ -24,6 +25,7 @@ pub(crate) enum Request {
         revision: i64,
     },
     Alarm {
+        alarm: Alarm,
         is_raised: bool,
     },
     /// Changes users, roles or whether authentication is enabled.
@@ -136,6 +138,7 @@ impl Request {
             && alarm.action != ALARM_GET
         {
             return Self::Alarm {
+                alarm: Alarm::from_wire(alarm.member_id, alarm.kind),
                 is_raised: alarm.action != ALARM_DEACTIVATE,
             };
         } else if let Some(change) = &request.auth {

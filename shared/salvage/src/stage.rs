@@ -10,6 +10,7 @@ use std::io::{self, BufWriter, Write as _};
 use std::path::Path;
 
 use cli::system::create_private_dir;
+use etcd_files::format::messages::Alarm as AlarmRequest;
 use etcd_files::format::messages::ENTRY_NORMAL;
 use etcd_files::format::{
     ConfChange, ENTRY_CONF_CHANGE, FullEntry, Metadata, ReadAheadBuffer, RecordKind, Revision,
@@ -83,24 +84,13 @@ struct EndMarkerRequest {
     alarm: Option<AlarmRequest>,
 }
 
-/// `etcdserverpb.AlarmRequest`.
-#[derive(PartialEq, Message)]
-struct AlarmRequest {
-    #[prost(int32, tag = "1")]
-    action: i32,
-    #[prost(uint64, tag = "2")]
-    member_id: u64,
-    #[prost(int32, tag = "3")]
-    alarm: i32,
-}
-
 /// Encodes the end marker of a staged WAL: an alarm for a member that does not exist. Every release
 /// stores it, whatever the authentication or earlier alarms, and it creates no revision.
 fn encode_end_marker() -> Vec<u8> {
     let alarm = AlarmRequest {
         action: ALARM_ACTIVATE,
         member_id: END_OF_REPLAY,
-        alarm: ALARM_NO_SPACE,
+        kind: ALARM_NO_SPACE,
     };
     let (id, alarm) = (END_OF_REPLAY, Some(alarm));
     EndMarkerRequest { id, alarm }.encode_to_vec()

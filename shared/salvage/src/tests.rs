@@ -189,3 +189,26 @@ fn the_page_size_is_found_without_meta_pages() {
         assert!(result.values.len() == 4 && result.is_complete);
     }
 }
+
+#[test]
+fn an_unusable_replay_is_named_instead_of_the_output() {
+    let directory = tempfile::tempdir().unwrap();
+    let [input, replayed, output] =
+        ["input", "replayed", "output"].map(|name| directory.path().join(name));
+    for path in [&input, &replayed] {
+        fs::write(path, database(&LARGE)).unwrap();
+    }
+    let options = Options {
+        replay: Replay::Impossible,
+        auth_was_off: true,
+    };
+    let mut salvage = Salvage::read(&[input], options, &|_| ()).unwrap();
+    let error = salvage
+        .finish(Some(&replayed), &output, None, &|_| ())
+        .unwrap_err();
+    let expected = format!(
+        "etcd did not finish the replay in \"{}\"",
+        replayed.display()
+    );
+    assert_eq!(error.to_string(), expected);
+}

@@ -6,7 +6,7 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 
 /// An alarm recorded in the database.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Alarm {
     #[serde(with = "crate::hex_id")]
     pub member_id: u64,
@@ -14,7 +14,7 @@ pub struct Alarm {
 }
 
 /// The alarms of etcd (`etcdserverpb.AlarmType`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum AlarmKind {
     /// The quota is exhausted, so writes are rejected.
@@ -37,14 +37,16 @@ impl Alarm {
     /// Decodes the key of a record in the bucket `alarm`.
     pub fn parse(key: &[u8]) -> Option<Self> {
         let member = AlarmMember::decode(key).ok()?;
-        let alarm = match member.alarm {
+        Some(Self::from_wire(member.member_id, member.alarm))
+    }
+
+    /// `kind` is the number of an `etcdserverpb.AlarmType`.
+    pub fn from_wire(member_id: u64, kind: i32) -> Self {
+        let alarm = match kind {
             1 => AlarmKind::NoSpace,
             2 => AlarmKind::Corrupt,
             _ => AlarmKind::Other,
         };
-        Some(Self {
-            member_id: member.member_id,
-            alarm,
-        })
+        Self { member_id, alarm }
     }
 }

@@ -183,4 +183,8 @@ pub struct Compare {
 pub struct Alarm {
     #[prost(int32, tag = "1")]
     pub action: i32,
+    #[prost(uint64, tag = "2")]
+    pub member_id: u64,
+    #[prost(int32, tag = "3")]
+    pub kind: i32,
 }
