@@ -310,7 +310,10 @@ impl World {
         victims.truncate(self.rng.usize(1..=3));
         victims.sort_unstable();
         match self.rng.u8(..5) {
-            0 => self.force_new_cluster(victims[0]),
+            0 => {
+                victims.truncate(1);
+                self.force_new_cluster(victims[0]);
+            }
             1 => self.restore(&victims),
             _ => victims.iter().for_each(|node| self.wipe(*node)),
         }
@@ -370,5 +373,24 @@ impl World {
             disk.save_snapshot(disk.end());
             self.disks[node] = Some(disk);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The properties excuse a loss on an altered node, so marking too many would weaken them.
+    #[test]
+    fn a_forced_start_alters_one_node() {
+        let is_forced =
+            |entry: &Entry| matches!(entry.action, Action::Change(ChangeKind::ForcedRemove, _));
+        let altered = (0..200).filter_map(|seed| {
+            let mut world = World::new(seed);
+            world.make_mistake();
+            let mut entries = world.disks.iter().flatten().flat_map(|disk| &disk.log);
+            entries.any(is_forced).then_some(world.altered.len())
+        });
+        assert_eq!(BTreeSet::from_iter(altered), BTreeSet::from([1]));
     }
 }
