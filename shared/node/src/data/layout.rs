@@ -117,15 +117,24 @@ impl DataPaths {
             .collect()
     }
 
-    /// Replaces `data_dir` with `to`, its path with symbolic links resolved. A WAL inside it is updated too.
-    pub(crate) fn rebase_data_dir(&mut self, to: String) {
-        let inside = format!("{}/", self.data_dir);
-        if let Some(wal) = &mut self.wal_dir
-            && let Some(rest) = wal.strip_prefix(&inside)
-        {
-            *wal = format!("{to}/{rest}");
+    /// Resolves the symbolic links in `data_dir`. A WAL inside it is updated too.
+    pub(crate) async fn resolve_links<E>(
+        &mut self,
+        real_path: impl AsyncFn(&str) -> Result<String, E>,
+    ) -> Result<(), E> {
+        let real = real_path(&self.data_dir).await?;
+        if let Some(wal) = &self.wal_dir {
+            // The WAL itself cannot be resolved, because it is missing once the data is set aside.
+            if let Some((parent, _)) = format!("{wal}/").rsplit_once("/member/")
+                && real_path(parent).await? == real
+            {
+                self.wal_dir = None;
+            } else if let Some(rest) = wal.strip_prefix(&format!("{}/", self.data_dir)) {
+                self.wal_dir = Some(format!("{real}/{rest}"));
+            }
         }
-        self.data_dir = to;
+        self.data_dir = real;
+        Ok(())
     }
 
     /// The parent of a separate WAL directory, or `None` if the WAL is inside `member/`.
@@ -164,5 +173,24 @@ mod tests {
             DataPaths::from_config(&config, "/").dirs_to_set_aside(),
             ["/d/member"]
         );
+    }
+
+    #[tokio::test]
+    async fn a_wal_in_the_member_directory_is_recognized_behind_a_link() {
+        for (data, wal, separate) in [
+            ("/link", "/real/member/wal", None),
+            ("/real", "/link/member/wal", None),
+            ("/link", "/link/wal", Some("/real/wal")),
+            ("/link", "/disk/member/wal", Some("/disk/member/wal")),
+        ] {
+            let config = EtcdConfig::from_command(["--data-dir", data, "--wal-dir", wal], []);
+            let mut paths = DataPaths::from_config(&config, "/");
+            let real_path = async |path: &str| Ok::<_, ()>(path.replace("/link", "/real"));
+            paths.resolve_links(real_path).await.unwrap();
+            assert_eq!(
+                (&*paths.data_dir, paths.wal_dir.as_deref()),
+                ("/real", separate)
+            );
+        }
     }
 }

@@ -112,7 +112,9 @@ impl ServiceManager {
         paths
             .tls_files
             .retain(|path| !PRIVATE_DIRECTORIES.iter().any(|d| path.starts_with(d)));
-        paths.rebase_data_dir(runner.real_path(&paths.data_dir).await?);
+        paths
+            .resolve_links(async |path| runner.real_path(path).await)
+            .await?;
         if let Some(directory) = &self.aside_dir {
             let path = runner.real_path(directory).await?;
             paths.aside_dir = Some(AsideDir {

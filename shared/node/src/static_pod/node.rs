@@ -102,8 +102,8 @@ impl StaticPodNode {
         &self,
         mut host_paths: HostPaths,
     ) -> Result<HostPaths, NodeError> {
-        let real_path = self.runner.real_path(&host_paths.data.data_dir).await?;
-        host_paths.data.rebase_data_dir(real_path);
+        let real_path = async |path: &str| self.runner.real_path(path).await;
+        host_paths.data.resolve_links(real_path).await?;
         if let Some(folder) = &self.aside_dir {
             host_paths.mount_dirs.push(folder.clone());
             host_paths.data.aside_dir = Some(AsideDir {
