@@ -114,6 +114,7 @@ fn unsafe_replacements_are_refused() {
     chain!(stand: workstation::certificates_are_read_from_an_image_with_a_shell, edited::duplicate_names_are_refused);
     stand.break_(1);
     chain!(stand:
+        refusals::an_invalid_manifest_is_named,
         refusals::every_obstacle_is_reported_at_once,
         node_silent::a_stopped_kubelet_is_reported,
         node_silent::quorum_loss_is_reported,

@@ -125,3 +125,14 @@ pub fn health_reads_manifests(stand: &Stand) {
     assert!(found.contains("etcd-old.yaml"), "{found}");
     stand.assert_no_helpers();
 }
+
+pub fn an_invalid_manifest_is_named(stand: &Stand) {
+    let (manifest, name) = (stand.manifest(1), stand.name(1));
+    let text = fs::read(&manifest).unwrap();
+    fs::write(&manifest, "apiVersion: [\n").unwrap();
+    let output = stand.replace(&["node", &name, "--yes"]);
+    fs::write(&manifest, text).unwrap();
+    assert_eq!(output.code, Some(3), "{output:?}");
+    assert!(output.stderr.contains("(manifest-invalid)"), "{output:?}");
+    assert!(!output.stderr.contains("--destroyed"), "{output:?}");
+}

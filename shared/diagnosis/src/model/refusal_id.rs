@@ -172,8 +172,8 @@ refusals! {
         "the data directory or `member` is a symbolic link",
         "Renaming the link would leave the data in place.";
     DataMountPoint "data-mount-point":
-        "`member` or the WAL directory is a mount point",
-        "A mount point cannot be renamed.";
+        "`member`, the WAL directory or data that was set aside is a mount point or contains one",
+        "A mount point cannot be renamed, and `cleanup` would delete the mounted files.";
     DataNotWritable "data-not-writable":
         "the data directory is not writable",
         "The replacement would fail after the member was removed.";
@@ -207,6 +207,9 @@ refusals! {
     ExtraManifest "extra-manifest":
         "the static pod directory has a second etcd manifest",
         "The kubelet runs every file there, so a copy such as `etcd.yaml.backup` would start etcd with the old configuration.";
+    ManifestInvalid "manifest-invalid":
+        "the only etcd manifest cannot be parsed",
+        "The new manifest is derived from it, and it names the data directory.";
     ManifestEdited "manifest-edited":
         "the static pod directory changed during the replacement",
         "The plan was based on a different manifest.";

@@ -168,6 +168,20 @@ fn classify_files(manifests: &mut Manifests, member_label: &str, texts: Vec<(Str
         }
     }
     retain_member_manifests(manifests);
+    if manifests.current().is_none() {
+        let paths = unparsable_names
+            .drain(..)
+            .map(|name| names::active_manifest_path(&name));
+        manifests.obstacles.extend(paths.map(|path| Obstacle::new(
+            RefusalId::ManifestInvalid,
+            format!("{member_label}: \"{path}\" is not a valid manifest of an etcd pod"),
+            &format!(
+                "correct the file on the node. `journalctl --unit kubelet` shows the error. To keep \
+                 the kubelet from starting etcd with its present data, first move the file to {}",
+                names::stopped_manifest_path()
+            ),
+        )));
+    }
     let duplicates = manifests.active.iter().skip(1);
     let extra: Vec<String> = duplicates
         .map(|(name, _)| name.clone())
@@ -330,5 +344,14 @@ mod tests {
             manifests.template().unwrap().config().get("data-dir"),
             Some("/d")
         );
+    }
+
+    #[test]
+    fn the_only_manifest_is_not_called_a_second_one_if_it_is_invalid() {
+        let path = names::active_manifest_path(names::MANIFEST_FILE);
+        let manifests = manifests_from(&[(&path, &POD.replace(']', ""))]);
+        let ids = Vec::from_iter(refusals(&manifests).iter().map(|id| id.as_str()));
+        assert_eq!(ids, ["manifest-invalid"]);
+        assert!(manifests.obstacles[0].sentence.contains(&path));
     }
 }

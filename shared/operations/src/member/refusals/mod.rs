@@ -18,6 +18,11 @@ use engine::Options;
 
 /// All refusals that apply, with the overridden ones marked.
 pub fn check(state: &TargetState, options: &Options) -> Vec<Refusal> {
+    // Without its settings, the other checks would take the member for absent.
+    let mut obstacles = state.node.obstacles.iter();
+    if let Some(invalid) = obstacles.find(|it| it.refusal == RefusalId::ManifestInvalid) {
+        return vec![obstacle_refusal(invalid)];
+    }
     let candidate = state.candidate(options);
     let mut all_refusals: Vec<_> = [
         target::check(state, &candidate),
