@@ -95,6 +95,8 @@ pub struct Context {
     /// The lease of the lock in etcd.
     pub(crate) lease: Rc<Lease>,
     pub(crate) is_locked: bool,
+    /// Whether the node's disk was too full for this process to write the lock file.
+    pub(crate) lacks_lock_file: bool,
     /// The lock file on this machine, for a run that may be unable to write the lock in etcd.
     pub(crate) local_lock: Option<cli::system::Lock>,
     /// Whether the current step may have changed something. The user is told so if the step is refused.
@@ -162,6 +164,7 @@ impl Context {
             peers: Peers::default(),
             lease: Rc::default(),
             is_locked: false,
+            lacks_lock_file: false,
             local_lock: None,
             may_have_changed: Cell::default(),
             no_quorum_since: Cell::default(),

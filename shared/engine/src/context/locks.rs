@@ -24,6 +24,12 @@ const RETRY_SECONDS: u32 = 15;
 /// The lease of a process that has exited expires within this time, even if a new leader renews the lease.
 const MAX_EXPIRY_WAIT: Duration = lock::TIME_TO_LIVE.saturating_mul(2);
 
+#[derive(PartialEq)]
+enum Purpose {
+    Change,
+    Rollback,
+}
+
 impl Context {
     pub fn is_locked(&self) -> bool {
         self.is_locked
@@ -32,7 +38,7 @@ impl Context {
     pub async fn lock(&mut self) -> Result<(), Failure> {
         if !self.is_locked {
             self.acquire_etcd_lock().await?;
-            self.write_lock_file().await?;
+            self.write_lock_file(Purpose::Change).await?;
         }
         Ok(())
     }
@@ -40,11 +46,14 @@ impl Context {
     /// Like [`lock`](Self::lock), but skips the key in etcd if there is no survivor. A rollback must work
     /// without a quorum, because restarting the member that the run stopped may restore the quorum.
     pub async fn lock_for_rollback(&mut self) -> Result<(), Failure> {
-        if self.is_locked || self.peers.has_survivor() {
-            return self.lock().await;
+        if self.is_locked {
+            return Ok(());
         }
-        self.warn_no_etcd_lock("no other member is healthy");
-        self.write_lock_file().await
+        match self.peers.has_survivor() {
+            true => self.acquire_etcd_lock().await?,
+            false => self.warn_no_etcd_lock("no other member is healthy"),
+        }
+        self.write_lock_file(Purpose::Rollback).await
     }
 
     /// If the run has a lease, writes the key again with a new lease, because the old lease can expire while
@@ -119,7 +128,7 @@ impl Context {
     }
 
     /// Writes the lock file if the run has a node, and marks the run as locked.
-    async fn write_lock_file(&mut self) -> Result<(), Failure> {
+    async fn write_lock_file(&mut self, purpose: Purpose) -> Result<(), Failure> {
         // Taking the key in etcd shuts out the earlier processes of this run. Without a lease, the process
         // that wrote the file may still be at work, unless this machine's journal lists its token.
         if self.lease.id.get().is_none()
@@ -140,7 +149,18 @@ impl Context {
             )))));
         }
         if let Some(node) = &self.node {
-            self.allow_full_disk(node.lock(&self.lock_holder).await)?;
+            let written = node.lock(&self.lock_holder).await;
+            self.lacks_lock_file = matches!(written, Err(NodeError::Full { .. }));
+            match written {
+                Err(error) if self.lacks_lock_file && purpose == Purpose::Rollback => {
+                    // The write can fail for lack of space before it notices the file of another run.
+                    self.check_lock_file().await?;
+                    self.warn(&format!(
+                        "{error}, so the rollback continues without that file"
+                    ));
+                }
+                written => self.allow_full_disk(written)?,
+            }
         }
         self.is_locked = true;
         Ok(())
@@ -214,8 +234,13 @@ impl Context {
     }
 
     async fn check_lock_file(&self) -> Result<(), Failure> {
-        let message_if_missing = "the lock file in the data directory was deleted";
-        self.check_holder(self.effective_file_holder().await?, message_if_missing)
+        let holder = self.effective_file_holder().await?;
+        // On a full disk, the file is missing or still names an earlier process of this run.
+        let has_exited = |holder: &LockHolder| self.run().tokens.contains(&holder.token);
+        if self.lacks_lock_file && holder.as_ref().is_none_or(has_exited) {
+            return Ok(());
+        }
+        self.check_holder(holder, "the lock file in the data directory was deleted")
     }
 
     fn check_holder(

@@ -41,6 +41,14 @@ impl SimulatedNode {
             .await)
     }
 
+    fn check_space(&self) -> Result<(), NodeError> {
+        if self.simulator.world().nodes[self.position].is_disk_full {
+            let (place, path) = (self.description(), DATA_DIR.to_owned());
+            return Err(NodeError::Full { place, path });
+        }
+        Ok(())
+    }
+
     async fn start_with_definition(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
         self.simulator
             .change(|world| {
@@ -117,10 +125,12 @@ impl MemberManager for SimulatedNode {
     }
 
     async fn lock(&self, holder: &LockHolder) -> Result<(), NodeError> {
+        self.check_space()?;
         self.change(|node| node.lock = Some(holder.clone())).await
     }
 
     async fn write_record(&self, record: &RunRecord) -> Result<(), NodeError> {
+        self.check_space()?;
         self.change(|node| node.record = Some(record.clone())).await
     }
 

@@ -47,6 +47,7 @@ pub struct Node {
     pub corrupt_member: Option<MemberId>,
     pub is_gone: bool,
     pub is_fragmented: bool,
+    pub is_disk_full: bool,
     /// The quota in its settings, and the one with which it was started. 0 is the default.
     pub quota: u64,
     pub running_quota: u64,
