@@ -344,3 +344,27 @@ fn lost_by_a_plain_restore(outage: &Outage, survivor: usize, keys: &Keys) -> usi
     );
     missing(keys, etcdctl().arg("--endpoints=unix://c:0"))
 }
+
+/// An edited record stands in for an older release, whose plan asked for less consent.
+#[test]
+fn a_resumed_recovery_takes_the_consent_that_it_asks_for() {
+    let outage = Outage::new();
+    let (user, backup) = (&outage.user, outage.backup());
+    outage.crash(ALL);
+    outage.corrupt(&[0, 2]);
+    let recover = [
+        "recover",
+        "--yes",
+        "--accept-data-loss",
+        "--snapshot",
+        &backup,
+    ];
+    user.kill_at(&recover, &step("choose", false));
+    let path = user.run_directory().unwrap().join("recovery.json");
+    let mut record: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+    record["choices"]["accept_data_loss"] = false.into();
+    fs::write(path, record.to_string()).unwrap();
+    user.expect(&["resume"], 3, "--accept-data-loss");
+    user.expect(&["resume", "--accept-data-loss"], 0, "recovered");
+    outage.lab.assert_consistent();
+}

@@ -15,6 +15,7 @@ mod outage;
 mod platforms;
 mod rancher;
 mod random_mistakes;
+mod releases;
 mod restores;
 mod salvage;
 mod scenarios;

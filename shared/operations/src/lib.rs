@@ -22,4 +22,4 @@ mod steps;
 
 pub use abandon::abandon;
 pub use engine::command::Continuation;
-pub use registry::Unfinished;
+pub use registry::{Decisions, Unfinished};

@@ -21,8 +21,17 @@ pub struct Unfinished<'a> {
     /// `None` if this machine has no journal of the run. A replacement can still be continued, because it
     /// also keeps a record on the member's node.
     pub run: Option<&'a Run>,
-    /// The machines that were lost since the run began.
+    pub decisions: Decisions<'a>,
+}
+
+/// What the user has decided since the run began. A resumed recovery reads the files again, and can then
+/// need a consent that its plan did not ask for.
+#[derive(Clone, Copy, Default)]
+pub struct Decisions<'a> {
+    /// The members whose machines are gone.
     pub destroyed: &'a [String],
+    pub accept_data_loss: bool,
+    pub auth_was_off: bool,
 }
 
 /// Opens and runs an operation of any type. The commands and the simulation each implement this.
@@ -72,8 +81,16 @@ impl Unfinished<'_> {
         let Self {
             name,
             run,
-            destroyed,
+            decisions,
         } = self;
+        if (decisions.accept_data_loss || decisions.auth_was_off)
+            && run.is_none_or(|run| run.operation != Kind::Recover)
+        {
+            return Err(ShownError::usage(
+                "`--accept-data-loss` and `--auth-was-off` only apply to a recovery",
+            ));
+        }
+        let destroyed = decisions.destroyed;
         if !destroyed.is_empty()
             && run.is_none_or(|run| ![Kind::Recover, Kind::Remove].contains(&run.operation))
         {
@@ -106,7 +123,7 @@ impl Unfinished<'_> {
             }
             Some((Kind::Promote, run)) => driver.drive(Promotion::reopen(environment, run)).await,
             Some((Kind::Recover, run)) => {
-                let recovery = Recovery::reopen(environment, run, destroyed);
+                let recovery = Recovery::reopen(environment, run, decisions);
                 driver.drive(recovery).await
             }
         }

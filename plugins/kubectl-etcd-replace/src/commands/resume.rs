@@ -24,6 +24,12 @@ pub struct ResumeArgs {
     /// In a recovery or a removal, continue without this member, whose machine is gone for good (can be repeated)
     #[arg(long, value_name = "NAME")]
     pub destroyed: Vec<String>,
+    /// In a recovery, continue although writes may be lost
+    #[arg(long)]
+    pub accept_data_loss: bool,
+    /// In a recovery with a salvage, state that etcd's authentication was off
+    #[arg(long)]
+    pub auth_was_off: bool,
     /// Has no effect, because the run was confirmed when it began
     #[arg(long, short = 'y', hide = true)]
     pub yes: bool,
@@ -34,5 +40,10 @@ pub struct ResumeArgs {
 pub async fn run(args: &ResumeArgs, printer: Printer) -> Result<u8, ShownError> {
     let (name, how) = (args.name.as_deref(), Continuation::Resume);
     let (options, access) = (args.replace.options()?, args.replace.run.access.clone());
-    unfinished::continue_run(name, &args.destroyed, options, access, how, printer).await
+    let decisions = operations::Decisions {
+        destroyed: &args.destroyed,
+        accept_data_loss: args.accept_data_loss,
+        auth_was_off: args.auth_was_off,
+    };
+    unfinished::continue_run(name, decisions, options, access, how, printer).await
 }

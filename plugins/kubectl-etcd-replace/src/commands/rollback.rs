@@ -39,5 +39,9 @@ pub async fn run(args: &RollbackArgs, printer: Printer) -> Result<u8, ShownError
         return unfinished::abandon(name, options, access, args.yes, printer).await;
     }
     let how = Continuation::RollBack { yes: args.yes };
-    unfinished::continue_run(name, &args.destroyed, options, access, how, printer).await
+    let decisions = operations::Decisions {
+        destroyed: &args.destroyed,
+        ..Default::default()
+    };
+    unfinished::continue_run(name, decisions, options, access, how, printer).await
 }

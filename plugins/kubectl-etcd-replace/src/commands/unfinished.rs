@@ -9,16 +9,15 @@ use cli::output::Printer;
 use cluster::access::args::AccessArgs;
 use engine::interrupt::cancel_on_interrupt;
 use engine::journal::{Run, is_in_use, load_runs};
-use operations::{Continuation, Unfinished};
+use operations::{Continuation, Decisions, Unfinished};
 
 use crate::args::environment;
 use crate::exit;
 
-/// Continues a run with its original flags, unless others are given. `name` is a member's name or a run id,
-/// and `destroyed` lists the members whose machines the user has declared gone.
+/// Continues a run with its original flags, unless others are given. `name` is a member's name or a run id.
 pub async fn continue_run(
     name: Option<&str>,
-    destroyed: &[String],
+    decisions: Decisions<'_>,
     options: engine::Options,
     access: AccessArgs,
     continuation: Continuation,
@@ -43,7 +42,7 @@ pub async fn continue_run(
     let unfinished = Unfinished {
         name,
         run: run.as_ref(),
-        destroyed,
+        decisions,
     };
     let result = unfinished
         .resume_or_roll_back(environment, continuation)

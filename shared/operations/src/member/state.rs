@@ -353,8 +353,12 @@ impl TargetState {
         let settings = &self.node.settings;
         let configured_peers = settings.get("initial-cluster").map(sorted_peers);
         let current_peers = sorted_peers(&initial_cluster(&self.base_candidate()));
+        // An older release kept some discovery settings, which no longer matter once the new member has joined.
+        let has_joined =
+            self.entry_is_successor() && self.entry().is_some_and(ListedMember::is_started);
+        let mut forbidden = self.node.forbidden_flags.iter();
         self.node.has_current_definition
-            && self.node.forbidden_flags.is_empty()
+            && forbidden.all(|flag| has_joined && flag.starts_with("discovery"))
             && settings.get("initial-cluster-state") == Some("existing")
             && (self.node.joins_itself || configured_peers == Some(current_peers))
     }

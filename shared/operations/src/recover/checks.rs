@@ -116,7 +116,7 @@ impl Recovery {
         }
         // `HeldByAService` means that systemd may manage a container.
         let is_about_systemd = |refusal: &&mut Refusal| refusal.id == RefusalId::HeldByAService;
-        if !self.is_resumed
+        if self.resumed_in.is_none()
             && let Some(refusal) = refusals.iter_mut().find(is_about_systemd)
         {
             let override_command = self.rerun_command("recover --even-if-held", |_| {});

@@ -87,7 +87,7 @@ impl Recovery {
     /// command starts a recovery, so a resumed run does not get it. Nor does a refusal with its own command.
     pub(super) fn with_consent_command(&self, refusal: Refusal) -> Refusal {
         let needs_consent = refusal.id == RefusalId::NewerDataExists && refusal.commands.is_empty();
-        if !needs_consent || self.is_resumed {
+        if !needs_consent || self.resumed_in.is_some() {
             return refusal;
         }
         let command = self.rerun_command("recover", |flags| flags.accept_data_loss = true);

@@ -32,14 +32,19 @@ impl Recovery {
         Ok(recovery)
     }
 
-    /// Opens an interrupted recovery. `destroyed` names the machines that were lost since.
+    /// Opens an interrupted recovery.
     pub(crate) async fn reopen(
         mut environment: Environment,
         run: &Run,
-        destroyed: &[String],
+        decisions: crate::Decisions<'_>,
     ) -> Result<Self, ShownError> {
         let mut record = Record::load(&run.folder)?;
-        record.choices.destroyed.extend_from_slice(destroyed);
+        record
+            .choices
+            .destroyed
+            .extend_from_slice(decisions.destroyed);
+        record.choices.accept_data_loss |= decisions.accept_data_loss;
+        record.choices.auth_was_off |= decisions.auth_was_off;
         reach_nodes_of(run, &mut environment);
         let mut context = environment.context(environment.cluster(), run.clone());
         // Opening the journal locks out any other process that runs this recovery. Do that first,
@@ -48,7 +53,7 @@ impl Recovery {
         let members = record.members.clone();
         let mut recovery = Self::observe(context, record).await?;
         recovery.add_members(members).await?;
-        recovery.check_destroyed(destroyed)?;
+        recovery.check_destroyed(decisions.destroyed)?;
         recovery.check_not_superseded()?;
         Ok(recovery)
     }
@@ -60,7 +65,7 @@ impl Recovery {
                 &context.options.snapshot_dir(),
                 &context.lock_holder.token,
             )?,
-            is_resumed: context.has_begun(),
+            resumed_in: context.has_begun().then_some(record.step),
             members: Vec::new(),
             snapshot_summary: None,
             salvage: None,

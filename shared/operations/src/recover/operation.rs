@@ -24,7 +24,8 @@ use crate::member_files::files::CopyDirectory;
 pub struct Recovery {
     pub(super) context: Context,
     pub(super) record: Record,
-    pub(super) is_resumed: bool,
+    /// The step in which an earlier process was interrupted. `None` in a new run.
+    pub(super) resumed_in: Option<StepId>,
     pub(super) observation: Observation,
     /// Members are only ever appended, because `record` refers to them by position.
     pub(super) members: Vec<Member>,
@@ -64,7 +65,7 @@ impl Operation for Recovery {
             return Vec::new();
         }
         let mut stages = vec![Lock, Stop, Choose, Replay, Restore, Swap, Start];
-        if self.is_resumed {
+        if self.resumed_in.is_some() {
             stages.insert(0, Reobserve);
         }
         for (position, member) in self.members.iter().enumerate() {
@@ -132,7 +133,7 @@ impl Operation for Recovery {
 
     /// Undoes a new run after a refusal. A resumed run is kept, because the user may only have to add a flag.
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
-        if self.is_resumed || self.has_new_cluster_started() {
+        if self.resumed_in.is_some() || self.has_new_cluster_started() {
             return Ok(None);
         }
         self.undo().await?;

@@ -22,7 +22,7 @@ impl Recovery {
     pub(super) fn describe_plan(&self) -> Summary {
         let plan = &self.plan;
         let cluster = match plan.cluster_id {
-            _ if self.is_resumed => Some(self.context.run().cluster),
+            _ if self.resumed_in.is_some() => Some(self.context.run().cluster),
             id => id.map(|id| id.to_string()),
         };
         // An empty title hides the plan, which has nothing to show until the files have been read.

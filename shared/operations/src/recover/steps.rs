@@ -145,11 +145,20 @@ impl Recovery {
             Loss::Unknown { .. } => self.record.promised_no_loss,
         };
         if needs_consent && !self.record.choices.accept_data_loss {
+            let sentence = format!("the result is worse than the plan that you confirmed. {loss}");
+            if self.resumed_in.is_some() {
+                let remedy = "roll back and choose another source, or use this command if you accept the result above";
+                let resume = format!("{} --accept-data-loss", self.context.resume_command());
+                return refuse(
+                    Refusal::new(RefusalId::NewerDataExists, sentence, remedy)
+                        .with_commands([resume]),
+                );
+            }
             // A new plan may not ask for the flag, because only the replay can prove some losses.
             let dry_run = self.rerun_command("recover --dry-run", |it| it.accept_data_loss = true);
             return refuse(Refusal::new(
                 RefusalId::NewerDataExists,
-                format!("the result is worse than the plan that you confirmed. {loss}"),
+                sentence,
                 "after the rollback, choose another source, or use this command if you accept the result above. A plan does not replay the log, so it may not show that result",
             ).with_commands([dry_run]));
         }
@@ -261,8 +270,16 @@ impl Recovery {
         // etcd ignores this list once it has data. Health reads it to find members that are no longer listed.
         let members = self.members_in_start_order().into_iter();
         let entries = members.map(Member::initial_cluster_entries);
+        // An interrupted start keeps its list, so that it counts as done. Older releases listed only the
+        // first member, and other nodes may have become unreachable since.
+        let settings = &node.view.settings;
+        let written = settings.get("initial-cluster").filter(|_| {
+            self.resumed_in == Some(StepId::Start)
+                && settings.get("initial-cluster-state") == Some("existing")
+        });
         JoinSettings {
-            initial_cluster: Vec::from_iter(entries).join(","),
+            initial_cluster: written
+                .map_or_else(|| Vec::from_iter(entries).join(","), str::to_owned),
             removed: node.view.forbidden_flags.clone(),
         }
     }

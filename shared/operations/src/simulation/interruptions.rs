@@ -143,7 +143,7 @@ impl Trial {
         let unfinished = Unfinished {
             name: run.resume_name(),
             run: Some(&run),
-            destroyed: &[],
+            decisions: crate::Decisions::default(),
         };
         block_on(unfinished.reopen(self.simulator.environment(), continuation, process)).unwrap()
     }
@@ -302,4 +302,28 @@ fn a_removal_waits_for_an_election_of_several_rounds() {
     let trial = Trial::new(Kind::Remove, &(world, 2));
     trial.start(None).unwrap().unwrap();
     trial.assert_finished();
+}
+
+#[test]
+fn a_rollback_without_a_quorum_starts_the_member_on_a_full_disk() {
+    // If the disk fills later, the lock file exists, but still names the killed process.
+    for was_always_full in [true, false] {
+        let mut world = World::new(3);
+        world.corrupt(1);
+        world.nodes[1].is_disk_full = was_always_full;
+        let mut killed = (0..).map(|point| {
+            let trial = Trial::new(Kind::Replace, &(world.clone(), 3));
+            assert!(trial.start(Some((Interruption::Kill, point))).is_none());
+            trial
+        });
+        let trial = killed
+            .find(|trial| !trial.simulator.world().nodes[1].is_started)
+            .unwrap();
+        for node in &mut trial.simulator.world().nodes {
+            (node.is_started, node.is_disk_full) = (false, true);
+        }
+        trial.reopen(ROLL_BACK).unwrap();
+        assert!(trial.simulator.world().nodes[1].is_started);
+        assert_eq!(trial.load_journal().outcome, Some(Outcome::RolledBack));
+    }
 }

@@ -15,6 +15,7 @@ mod kubernetes;
 mod packages;
 mod pypi;
 mod reference_client;
+mod releases;
 mod say;
 
 pub use arm64::Arm64Tools;
@@ -28,4 +29,5 @@ pub use kubernetes::{KubernetesBinary, kubectl, kubernetes};
 pub(crate) use packages::ensure_node_tools;
 pub use packages::{Tool, check_privileges, ensure_tools};
 pub use reference_client::ReferenceClient;
+pub use releases::released_plugin;
 pub use say::say;
