@@ -105,6 +105,30 @@ fn missing_prerequisites_are_refused() {
     a_helper_that_is_not_there_or_does_not_run(&stand);
     another_replacement_is_in_progress(&stand);
     another_container_lives_on_this_one(&stand);
+    a_survivor_marked_corrupt(&stand);
+}
+
+/// Each check replaces the broken member's container. The last ones need none of its settings.
+#[test]
+fn unsuitable_containers_are_refused() {
+    let stand = Stand::broken("multiref", 1);
+    a_container_that_a_service_holds(&stand);
+    a_container_of_a_compose_project(&stand);
+    data_behind_a_symbolic_link(&stand);
+    data_that_is_a_mount_point(&stand);
+    stand.lab.run_etcd_with(1, &[]).unwrap();
+    settings_in_a_shells_words(&stand);
+    a_container_that_removes_itself(&stand);
+    the_container_is_gone(&stand);
+    a_stray_container_is_not_taken_for_the_member(&stand);
+}
+
+#[test]
+fn containers_without_the_members_name_are_refused() {
+    let stand = Stand::new();
+    stand.lab.make_follower(1).unwrap();
+    a_container_of_another_name(&stand);
+    a_container_that_does_not_say_its_name(&stand);
 }
 
 fn an_engine_that_cannot_be_reached(stand: &Stand) {
@@ -136,9 +160,7 @@ fn an_engine_that_cannot_be_reached(stand: &Stand) {
     assert_eq!(before, stand.picture(0, 1));
 }
 
-#[test]
-fn the_container_is_gone() {
-    let stand = Stand::broken("multiref", 1);
+fn the_container_is_gone(stand: &Stand) {
     stand
         .lab
         .node(1)
@@ -157,17 +179,14 @@ fn the_container_is_gone() {
 }
 
 /// The member's container is gone, and another one that only looks like etcd is there.
-#[test]
-fn a_stray_container_is_not_taken_for_the_member() {
-    let stand = Stand::broken("multiref", 1);
+fn a_stray_container_is_not_taken_for_the_member(stand: &Stand) {
     let image = stand.lab.image().to_owned();
     let node = stand.lab.node(1);
-    node.docker(["rm", "--force", "etcd"]).ok().unwrap();
     let words = ["run", "--name", "etcd-backup", "--network", "none", &image];
     let stray = node.docker(words).arg("/usr/local/bin/etcd");
     stray.arg("--version").ok().unwrap();
     let name = node.member_name();
-    let said = assert_refused(&stand, &name, "node-unreachable", 0, 1);
+    let said = assert_refused(stand, &name, "node-unreachable", 0, 1);
     assert!(said.contains("\"etcd-backup\" (Exited (0)"), "{said}");
 }
 
@@ -272,7 +291,6 @@ fn a_target_with_data_that_this_cluster_has_never_seen() {
 
 /// The second node's etcd is made again under this name and ends before it can tell anybody.
 fn renamed_and_stopped(stand: &Stand, name: &str) {
-    stand.lab.make_follower(1).unwrap();
     stand.cut(1);
     stand.remake(1, |made| made.flag("name", name));
     stand.lab.node(1).stop_etcd().unwrap();
@@ -281,20 +299,16 @@ fn renamed_and_stopped(stand: &Stand, name: &str) {
 }
 
 /// Its name is another one than the list has at its peer URL.
-#[test]
-fn a_container_of_another_name() {
-    let stand = Stand::new();
-    renamed_and_stopped(&stand, "somebody-else");
+fn a_container_of_another_name(stand: &Stand) {
+    renamed_and_stopped(stand, "somebody-else");
     let address = stand.lab.node(1).address.to_string();
-    assert_refused(&stand, &address, "not-the-member", 0, 1);
+    assert_refused(stand, &address, "not-the-member", 0, 1);
 }
 
-#[test]
-fn a_container_that_does_not_say_its_name() {
-    let stand = Stand::new();
-    renamed_and_stopped(&stand, "");
+fn a_container_that_does_not_say_its_name(stand: &Stand) {
+    renamed_and_stopped(stand, "");
     let address = stand.lab.node(1).address.to_string();
-    assert_refused(&stand, &address, "unknown-settings", 0, 1);
+    assert_refused(stand, &address, "unknown-settings", 0, 1);
 }
 
 pub fn another_member_is_a_learner(stand: &Stand) {
@@ -370,11 +384,9 @@ fn survivors_whose_data_differs() {
     assert!(text.contains("snapshot save"), "{text}");
 }
 
-#[test]
-fn a_survivor_marked_corrupt() {
-    let stand = Stand::broken("multiref", 1);
+fn a_survivor_marked_corrupt(stand: &Stand) {
     stand.lab.raise_alarm(2, "CORRUPT").unwrap();
-    let text = assert_refused(&stand, &stand.name(1), "corrupt-survivor", 0, 1);
+    let text = assert_refused(stand, &stand.name(1), "corrupt-survivor", 0, 1);
     let name = stand.lab.node(2).member_name();
     assert!(text.contains(&name), "{text}");
 }
@@ -428,28 +440,25 @@ fn a_helper_that_is_not_there_or_does_not_run(stand: &Stand) {
     assert_refused_with(stand, &stand.name(1), &flags, "helper-failed", 0, 1);
 }
 
-#[test]
-fn data_behind_a_symbolic_link() {
-    let stand = Stand::new();
-    stop_second(&stand);
+fn data_behind_a_symbolic_link(stand: &Stand) {
+    stand.lab.run_etcd_with(1, &[]).unwrap();
+    stand.lab.node(1).stop_etcd().unwrap();
     let data = stand.lab.node(1).data_dir();
     fs::rename(data.join("member"), data.join("elsewhere")).unwrap();
     std::os::unix::fs::symlink("elsewhere", data.join("member")).unwrap();
-    assert_refused(&stand, &stand.name(1), "data-symlink", 0, 1);
+    assert_refused(stand, &stand.name(1), "data-symlink", 0, 1);
+    fs::remove_file(data.join("member")).unwrap();
+    fs::rename(data.join("elsewhere"), data.join("member")).unwrap();
 }
 
-#[test]
-fn data_that_is_a_mount_point() {
-    let stand = Stand::new();
+fn data_that_is_a_mount_point(stand: &Stand) {
     stand.remake(1, |made| {
         made.options([
             "--volume",
             "/var/lib/etcd/member:/var/lib/rancher/etcd/member",
         ]);
     });
-    healthy(&stand);
-    stop_second(&stand);
-    assert_refused(&stand, &stand.name(1), "data-mount-point", 0, 1);
+    assert_refused(stand, &stand.name(1), "data-mount-point", 0, 1);
 }
 
 /// Its file is in the image, so to speak: a container made again would not have it.
@@ -473,14 +482,12 @@ fn settings_in_a_file_of_the_containers_own_layer() {
     assert!(text.contains("own layer"), "{text}");
 }
 
-#[test]
-fn settings_in_a_shells_words() {
-    let stand = Stand::broken("multiref", 1);
+fn settings_in_a_shells_words(stand: &Stand) {
     stand.remake(1, |made| {
         let words = made.command.join(" ");
         made.command = vec!["sh".to_owned(), "-c".to_owned(), format!("exec {words}")];
     });
-    assert_refused(&stand, &stand.name(1), "config-file", 0, 1);
+    assert_refused(stand, &stand.name(1), "config-file", 0, 1);
 }
 
 pub fn a_full_disk(stand: &Stand) {
@@ -488,9 +495,7 @@ pub fn a_full_disk(stand: &Stand) {
     assert!(text.contains("--even-if-no-room"), "{text}");
 }
 
-#[test]
-fn a_container_that_removes_itself() {
-    let stand = Stand::broken("multiref", 1);
+fn a_container_that_removes_itself(stand: &Stand) {
     stand.remake(1, |made| {
         let at = made
             .options
@@ -516,7 +521,7 @@ fn a_container_that_removes_itself() {
         made.flag("data-dir", "/other");
     });
     assert_refused_with(
-        &stand,
+        stand,
         &stand.name(1),
         &["--even-if-healthy"],
         "auto-remove",
@@ -525,22 +530,18 @@ fn a_container_that_removes_itself() {
     );
 }
 
-#[test]
-fn a_container_that_a_service_holds() {
-    let stand = Stand::broken("multiref", 1);
+fn a_container_that_a_service_holds(stand: &Stand) {
     stand.remake_held(1);
-    let text = assert_refused(&stand, &stand.name(1), "held-by-a-service", 0, 1);
+    let text = assert_refused(stand, &stand.name(1), "held-by-a-service", 0, 1);
     assert!(text.contains(" --even-if-held --"), "{text}");
     assert!(text.contains("systemctl stop etcd"), "{text}");
 }
 
-#[test]
-fn a_container_of_a_compose_project() {
-    let stand = Stand::broken("multiref", 1);
+fn a_container_of_a_compose_project(stand: &Stand) {
     stand.remake(1, |made| {
         made.options(["--label", "com.docker.compose.project=shop"]);
     });
-    let text = assert_refused(&stand, &stand.name(1), "compose-project", 0, 1);
+    let text = assert_refused(stand, &stand.name(1), "compose-project", 0, 1);
     assert!(text.contains("\"shop\""), "{text}");
 }
 
