@@ -3,7 +3,6 @@
 //! Every source file says its licence in its first line.
 
 use std::path::Path;
-use std::process::Command;
 
 /// The first line of every Rust file (<https://spdx.dev/learn/handling-license-info>).
 const HEADER: &str = "// SPDX-License-Identifier: Apache-2.0";
@@ -11,18 +10,22 @@ const HEADER: &str = "// SPDX-License-Identifier: Apache-2.0";
 #[test]
 fn every_source_file_says_its_licence() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    let listed = Command::new("git")
-        .current_dir(&root)
-        .args(["ls-files", "-z", "*.rs"])
-        .output()
-        .expect("git runs");
-    let listed = String::from_utf8(listed.stdout).expect("names");
-    let files: Vec<&str> = listed.split('\0').filter(|name| !name.is_empty()).collect();
-    assert!(files.len() > 100, "git lists the files: {}", files.len());
-    let without: Vec<&&str> = files
+    // A source archive has no git history to ask.
+    let is_source = |path: &Path| !path.ends_with("target");
+    let files: Vec<_> = (["fuzz", "plugins", "shared", "tests", "xtask"].iter())
+        .flat_map(|name| {
+            walkdir::WalkDir::new(root.join(name))
+                .into_iter()
+                .filter_entry(|entry| is_source(entry.path()))
+        })
+        .map(|entry| entry.unwrap().into_path())
+        .filter(|path| path.extension().is_some_and(|extension| extension == "rs"))
+        .collect();
+    assert!(files.len() > 100, "only {} files were found", files.len());
+    let without: Vec<_> = files
         .iter()
-        .filter(|name| {
-            let text = std::fs::read_to_string(root.join(name)).unwrap_or_default();
+        .filter(|path| {
+            let text = std::fs::read_to_string(path).unwrap_or_default();
             text.lines().next() != Some(HEADER)
         })
         .collect();

@@ -59,7 +59,7 @@ enum Command {
     Demo(demo::Demo),
     /// Install the kubectl and Docker plugins with their completion scripts and manual pages
     Install(install::Install),
-    /// Install the test dependencies and run all tests
+    /// Install the test dependencies and run the tests
     Test(test::Test),
     /// Run the soak tests, which take too long for CI
     Soak(soak::Soak),

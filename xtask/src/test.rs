@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `cargo xtask test`: the set-up, then every test that this machine can run.
+//! `cargo xtask test`: the set-up, then the quick tests and the lab tests that this machine can run.
 
 use std::process::{Command, ExitCode};
 
@@ -19,6 +19,9 @@ const USER_VARIABLES: &[&str] = &["KUBECONFIG", "DOCKER_", "ETCDCTL_"];
 /// `cargo xtask test`
 #[derive(Debug, Args)]
 pub struct Test {
+    /// Run every lab test, instead of those that each commit needs
+    #[arg(long)]
+    all: bool,
     /// Fail if this machine cannot run the lab tests, instead of leaving them out
     #[arg(long)]
     require_lab: bool,
@@ -37,7 +40,8 @@ impl Test {
             Ok(()) => {
                 Setup::everything().run(printer)?;
                 let mut nextest = tool(setup::cargo_nextest()?);
-                let code = self.run_tests(nextest.args(["nextest", "run", "--features=lab"]));
+                nextest.args(["nextest", "run", "--features=lab"]);
+                let code = self.run_tests(nextest.args(self.all.then_some("--profile=all")));
                 // The watchdogs would remove the labs too, but only after this command has returned.
                 Lab::down_abandoned(&LabSpec::default_root());
                 code

@@ -31,10 +31,6 @@ impl Soak {
             return Ok(ExitCode::SUCCESS);
         }
         let chosen = chosen(&self.names)?;
-        // An entry builds only its own test, and could run an outdated binary of another plugin.
-        if !cargo(&["test", "--workspace", "--features=lab", "--no-run"], &[])? {
-            return Ok(ExitCode::FAILURE);
-        }
         for entry in &chosen {
             filters::check(entry)?;
         }
