@@ -26,9 +26,13 @@ impl Replacement {
         let Some(old_id) = self.context.run().old_id else {
             return is_data_in_place;
         };
+        let observation = &self.state.observation;
+        // If no member responds, only the journal shows whether this run may have removed the member.
+        if observation.listed().next().is_none() {
+            return !self.has_begun_step(StepId::Remove);
+        }
         // A list that no quorum confirmed may be older than the removal. Trust it only while the data is in
         // place, because the old process would otherwise start with an empty data directory.
-        let observation = &self.state.observation;
         (observation.has_current_list() || is_data_in_place)
             && observation.listed().any(|(entry, _)| entry.id == old_id)
     }
