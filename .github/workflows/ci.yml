@@ -9,7 +9,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 100
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - name: A real krew for the tests, held against the checksum of krew's own index
@@ -23,7 +23,7 @@ jobs:
           echo "$SHA256  krew.tar.gz" | sha256sum --check --strict
           tar -xzf krew.tar.gz ./krew-linux_amd64
           echo "KREW=$PWD/krew-linux_amd64" >> "$GITHUB_ENV"
-      - name: Every check and every test, as root because the lab makes namespaces and engines
+      - name: The checks and tests of each commit, as root because the lab makes namespaces and engines
         # sudo has a PATH of its own (secure_path), whatever it is told to preserve.
         run: >-
           sudo --preserve-env=HOME,CARGO_HOME,RUSTUP_HOME,KREW

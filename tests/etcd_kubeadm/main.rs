@@ -55,9 +55,19 @@ fn a_node_that_fails_with_its_member_is_repaired() {
         cronjob::fails_with_the_diagnosis,
         workstation::the_advised_ssh_command_repairs_the_cluster,
     );
+}
+
+#[test]
+fn a_member_is_replaced_on_its_node_and_duplicate_names_are_refused() {
+    let stand = Stand::new();
     // The manifest of the last node does not change, so its new pod has the UID of the old one.
     stand.break_(2);
     chain!(stand: on_node::replaces_only_the_local_member);
+    stand
+        .lab
+        .set_kubelet_endpoint(1, KubeletEndpoint::Balancer)
+        .unwrap();
+    chain!(stand: edited::duplicate_names_are_refused);
 }
 
 #[test]
@@ -111,9 +121,10 @@ fn unsafe_replacements_are_refused() {
         .lab
         .set_kubelet_endpoint(1, KubeletEndpoint::Balancer)
         .unwrap();
-    chain!(stand: workstation::certificates_are_read_from_an_image_with_a_shell, edited::duplicate_names_are_refused);
+    chain!(stand: workstation::certificates_are_read_from_an_image_with_a_shell);
     stand.break_(1);
     chain!(stand:
+        edited::an_edit_after_planning_is_refused,
         refusals::an_invalid_manifest_is_named,
         refusals::every_obstacle_is_reported_at_once,
         node_silent::a_stopped_kubelet_is_reported,

@@ -15,7 +15,7 @@ use lab::{
     KubeletEndpoint, Lab, LabSpec, Node, PATIENCE, Run, Scenarios, ServiceLab, Style, until,
 };
 
-use crate::operator::{Operator, etcdutl};
+use crate::operator::{Operator, REPLACE, etcdutl};
 use Operation::{Defrag, MoveLeader, Promote, Quota, Recover, Remove, Replace};
 
 /// Each release, with the operations that it added. The first has no `--ssh`.
@@ -71,6 +71,24 @@ fn kubeadm() {
     check(up, &passed, |_, operation| {
         matches!(operation, Replace | Recover)
     });
+}
+
+/// Other tests resume this build's replacements and recoveries.
+#[test]
+fn this_build_resumes_its_own_runs() {
+    let site = Site::Docker(Lab::temporary(LabSpec::named("resumed").without_api()).unwrap());
+    for (operation, passed) in [
+        (Remove, "observe lock snapshot save stop"),
+        (Defrag, "observe lock snapshot analyze compact"),
+        (
+            Quota,
+            "observe lock snapshot analyze compact defragment move-leader",
+        ),
+        (MoveLeader, "observe lock"),
+        (Promote, "observe lock snapshot"),
+    ] {
+        site.kill_and_resume(&Release::new("HEAD", REPLACE.as_ref(), passed), operation);
+    }
 }
 
 fn check(up: impl Fn() -> Site, passed_steps: &str, applies: fn(&str, Operation) -> bool) {

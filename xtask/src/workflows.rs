@@ -36,3 +36,14 @@ fn a_release_is_built_for_every_platform_that_manifests_know() {
         assert!(release.contains(&target), "{target}");
     }
 }
+
+#[test]
+fn every_soak_entry_is_scheduled() {
+    let workflow = fs::read_to_string(folder().join("scheduled.yml")).unwrap();
+    let scheduled = workflow
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("- soak "));
+    let entries = crate::soak::ENTRIES.iter().map(|entry| entry.name);
+    let entries = entries.filter(|name| *name != "slow-members");
+    assert_eq!(Vec::from_iter(scheduled), Vec::from_iter(entries));
+}

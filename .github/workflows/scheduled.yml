@@ -1,0 +1,67 @@
+# The tests that take too long for each commit.
+name: scheduled
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  long:
+    strategy:
+      fail-fast: false
+      matrix:
+        # A test compares this list with the soak entries. `slow-members` needs cgroup v1, which the runners lack.
+        task:
+          - test --require-lab --all
+          - soak inspect-round-trips
+          - soak helper-arm64
+          - soak simulation
+          - soak replace-crashes
+          - soak ssh-drops
+          - soak ssh-settings
+          - soak k3s-never-ready
+          - soak service-power-cuts
+          - soak replace-outages
+          - soak recover-cases
+          - soak recover-kubeadm
+          - soak recover-salvage
+          - soak salvage-evidence
+          - soak salvage-damage
+          - soak recover-kills
+          - soak recover-rounds
+          - soak recover-mistakes
+          - soak recover-histories
+          - soak faults-3.5
+          - soak released-runs
+          - soak released-runs-kubeadm
+          - soak replace-pairs
+          - soak kubeadm-requests
+          - soak kubeadm-steps
+          - soak kubeadm-ssh-drops
+          - soak kubeadm-faults
+          - soak kubeadm-outages
+          - soak kubeadm-waits
+          - soak maintenance
+          - soak maintenance-kubeadm
+          - soak maintenance-quota
+          - soak full-quota
+          - soak maintenance-pauses
+          - soak kubeadm-shrink
+          - soak kubeadm-node-gone
+          - soak procedures
+          - soak procedures-kubeadm
+          - soak manual-procedures
+          - soak logs-fuzz
+          - soak db-fuzz
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          # The released commits are built from the history.
+          fetch-depth: 0
+      - name: Run as root, because the lab creates namespaces and engines
+        run: >-
+          sudo --preserve-env=HOME,CARGO_HOME,RUSTUP_HOME
+          env "PATH=$PATH" CARGO_INCREMENTAL=0 cargo xtask ${{ matrix.task }}
