@@ -2,12 +2,11 @@
 
 //! Kills the runs of each release after each step, and resumes them with this build.
 //!
-//! `ETCD_RELEASES` selects cases by a part of `COMMIT/OPERATION`, separated by commas.
+//! `ETCD_RELEASES` selects cases by a part of `COMMIT/OPERATION/STEP`, separated by commas.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::process::ExitStatusExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use lab::fault::Fault;
@@ -18,17 +17,16 @@ use lab::{
 use crate::operator::{Operator, REPLACE, etcdutl};
 use Operation::{Defrag, MoveLeader, Promote, Quota, Recover, Remove, Replace};
 
-/// Each release, with the operations that it added. The first has no `--ssh`.
+/// This release supports neither `--ssh` nor systemd.
+const FIRST: &str = "c3229a4";
+
+/// Each release, with the operations that it added.
 const RELEASES: [(&str, &[Operation]); 4] = [
-    ("c3229a4", &[Replace]),
+    (FIRST, &[Replace]),
     ("97cd97d", &[Recover]),
     ("c955820", &[Remove, Defrag]),
     ("7a80521", &[Quota, MoveLeader, Promote]),
 ];
-
-/// These steps leave the same on every member manager, so only the Docker lab is killed after them.
-const SHARED_STEPS: &str =
-    "observe snapshot move-leader analyze compact defragment disarm remove add wait choose";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Operation {
@@ -41,6 +39,21 @@ enum Operation {
     Promote,
 }
 
+impl Operation {
+    /// A recovery's `add` and `recreate` belong to a join. A quota change also has the steps of `Defrag`.
+    fn steps(self) -> &'static str {
+        match self {
+            Replace => "observe lock snapshot save stop remove set-aside add recreate wait verify",
+            Recover => "lock stop choose replay restore swap start add recreate join unlock",
+            Remove => "observe lock snapshot save stop remove set-aside verify",
+            Defrag => "observe lock snapshot compact defragment move-leader disarm verify",
+            Quota => "raise-quota",
+            MoveLeader => "observe lock move-leader",
+            Promote => "observe lock promote verify",
+        }
+    }
+}
+
 enum Site {
     Docker(Lab),
     Kubeadm(Lab),
@@ -48,73 +61,79 @@ enum Site {
 }
 
 #[test]
-fn docker() {
-    let up = || Site::Docker(Lab::temporary(LabSpec::named("releases").without_api()).unwrap());
-    check(up, "", |_, _| true);
-}
-
-#[test]
 fn systemd() {
     let styles = [Style::Debian, Style::ConfigFile, Style::Kubeasz];
     let up = || Site::Systemd(ServiceLab::up("releases-units", &styles).unwrap());
-    check(up, SHARED_STEPS, |commit, operation| {
-        commit != RELEASES[0].0 && matches!(operation, Replace | Recover | Remove | Quota)
+    check(up, |commit, operation| match operation {
+        Replace | Recover | Remove | Quota if commit != FIRST => operation.steps(),
+        _ => "",
     });
+}
+
+/// This lab is slower, so it repeats only those cases of `systemd` that depend on the member manager.
+#[test]
+fn docker() {
+    check(
+        || Site::docker("releases"),
+        |commit, operation| match operation {
+            Replace if commit != FIRST => "save stop set-aside recreate",
+            Recover => "stop swap start recreate",
+            Remove => "stop set-aside",
+            _ => operation.steps(),
+        },
+    );
 }
 
 /// A case takes minutes here, so only the steps that move a manifest are tested.
 #[test]
 fn kubeadm() {
     let up = || Site::Kubeadm(Lab::temporary(LabSpec::kubeadm("releases-pods")).unwrap());
-    let passed =
-        format!("{SHARED_STEPS} lock save set-aside verify replay restore swap join unlock");
-    check(up, &passed, |_, operation| {
-        matches!(operation, Replace | Recover)
+    check(up, |_, operation| match operation {
+        Replace => "stop recreate",
+        Recover => "start",
+        _ => "",
     });
 }
 
 /// Other tests resume this build's replacements and recoveries.
 #[test]
 fn this_build_resumes_its_own_runs() {
-    let site = Site::Docker(Lab::temporary(LabSpec::named("resumed").without_api()).unwrap());
-    for (operation, passed) in [
-        (Remove, "observe lock snapshot save stop"),
-        (Defrag, "observe lock snapshot analyze compact"),
-        (
-            Quota,
-            "observe lock snapshot analyze compact defragment move-leader",
-        ),
-        (MoveLeader, "observe lock"),
-        (Promote, "observe lock snapshot"),
+    let site = Site::docker("resumed");
+    let (commit, plugin) = ("HEAD", REPLACE.as_ref());
+    for (operation, step) in [
+        (Remove, "remove"),
+        (Defrag, "defragment"),
+        (MoveLeader, "move-leader"),
+        (Promote, "promote"),
+        (Quota, "raise-quota"),
     ] {
-        site.kill_and_resume(&Release::new("HEAD", REPLACE.as_ref(), passed), operation);
+        site.kill_and_resume(&Release { commit, plugin }, operation, step);
     }
 }
 
-fn check(up: impl Fn() -> Site, passed_steps: &str, applies: fn(&str, Operation) -> bool) {
+fn check(up: impl Fn() -> Site, steps: fn(&str, Operation) -> &'static str) {
     let plugins = RELEASES.map(|(commit, _)| lab::setup::released_plugin(commit).unwrap());
     let selection = std::env::var("ETCD_RELEASES").unwrap_or_default();
     let (mut site, mut scenarios, mut operations) = (up(), Scenarios::default(), Vec::new());
-    for ((commit, added), plugin) in RELEASES.into_iter().zip(plugins) {
+    for ((commit, added), plugin) in RELEASES.into_iter().zip(&plugins) {
         operations.extend_from_slice(added);
-        for &operation in &operations {
-            let name = format!("{commit}/{operation:?}");
-            if !applies(commit, operation) || !selection.split(',').any(|it| name.contains(it)) {
+        let cases = operations.iter().flat_map(|&it| {
+            steps(commit, it)
+                .split_whitespace()
+                .map(move |step| (it, step))
+        });
+        for (operation, step) in cases {
+            let name = format!("{commit}/{operation:?}/{step}");
+            if !selection.split(',').any(|it| name.contains(it)) {
                 continue;
             }
-            let release = Release::new(commit, &plugin, passed_steps);
-            let result = scenarios.run(&name, || {
-                let last = match (&site, operation) {
-                    (Site::Kubeadm(_), _) => "recreate",
-                    (_, Recover) => "unlock",
-                    (_, MoveLeader) => "move-leader",
-                    _ => "verify",
-                };
-                while !release.killed_steps().contains(last) {
-                    site.kill_and_resume(&release, operation);
-                }
-            });
+            let release = Release { commit, plugin };
+            let result = scenarios.run(&name, || site.kill_and_resume(&release, operation, step));
             match &site {
+                // A container that already has the settings for a join would not be re-created.
+                Site::Docker(lab) if !matches!(operation, Defrag | MoveLeader) => {
+                    lab.heal().unwrap()
+                }
                 _ if result.is_some() => {}
                 Site::Docker(lab) | Site::Kubeadm(lab) => lab.heal().unwrap(),
                 Site::Systemd(_) => {
@@ -127,53 +146,27 @@ fn check(up: impl Fn() -> Site, passed_steps: &str, applies: fn(&str, Operation)
     scenarios.end();
 }
 
-/// A released plugin that is killed one step later at each run.
 struct Release<'a> {
     commit: &'a str,
     plugin: &'a Path,
-    directory: tempfile::TempDir,
 }
 
-impl<'a> Release<'a> {
-    fn new(commit: &'a str, plugin: &'a Path, passed_steps: &str) -> Self {
-        let directory = tempfile::tempdir().unwrap();
-        for step in passed_steps.split_whitespace() {
-            fs::create_dir(directory.path().join(step)).unwrap();
-        }
-        let release = Self {
-            commit,
-            plugin,
-            directory,
-        };
+impl Release<'_> {
+    fn kill_after(&self, step: &str, user: &Operator, words: &[String]) {
+        let [library, log] = ["kill.so", "log"].map(|name| user.home.path().join(name));
         let compile = Run::new("cc")
             .args(["-shared", "-fPIC", "-xc", "-", "-o"])
-            .arg(release.library());
+            .arg(&library);
         compile
             .input(include_str!("kill_after_step.c"))
             .ok()
             .unwrap();
-        release
-    }
-
-    fn library(&self) -> PathBuf {
-        self.directory.path().join("kill.so")
-    }
-
-    fn killed_steps(&self) -> BTreeSet<String> {
-        let entries = fs::read_dir(&self.directory).unwrap();
-        entries
-            .map(|entry| entry.unwrap().file_name().into_string().unwrap())
-            .collect()
-    }
-
-    fn run_until_killed(&self, user: &Operator, words: &[String]) {
-        let (before, log) = (self.killed_steps(), user.home.path().join("log"));
         // A pipe would stay open in the ssh processes that outlive the plugin.
         let file = fs::File::create(&log).unwrap();
         let status = (user.program(self.plugin).args(words).args(&user.access))
-            .args(["--yes", "--dial-timeout=5s", "--command-timeout=15s"])
-            .env("LD_PRELOAD", self.library())
-            .env("KILLED_STEPS", self.directory.path())
+            .args(["--yes", "--dial-timeout=5s", "--command-timeout=10s"])
+            .env("LD_PRELOAD", library)
+            .env("KILL_AFTER", step)
             .stdout(file.try_clone().unwrap())
             .stderr(file)
             .status()
@@ -184,23 +177,21 @@ impl<'a> Release<'a> {
             "{}",
             fs::read_to_string(log).unwrap()
         );
-        println!(
-            "killed {} {} after {:?}",
-            self.commit,
-            words[0],
-            &self.killed_steps() - &before
-        );
     }
 }
 
 impl Site {
-    fn kill_and_resume(&self, release: &Release<'_>, operation: Operation) {
+    fn docker(name: &str) -> Self {
+        Self::Docker(Lab::temporary(LabSpec::named(name).without_api()).unwrap())
+    }
+
+    fn kill_and_resume(&self, release: &Release<'_>, operation: Operation, step: &str) {
         let (user, key) = (
             self.operator(release),
             format!("/marker/{}", fastrand::u64(..)),
         );
         self.put(0, &key);
-        release.run_until_killed(&user, &self.prepare(operation));
+        release.kill_after(step, &user, &self.prepare(operation));
         user.expect(&["resume"], 0, "");
         user.expect(&["resume"], 2, "is unfinished");
         if operation == Remove {
@@ -235,7 +226,6 @@ impl Site {
                         node.docker(["inspect", "-f{{.HostConfig.RestartPolicy.Name}}", "etcd"]);
                     assert_eq!(policy.ok().unwrap().trim(), "always");
                 }
-                lab.heal().unwrap();
             }
             Self::Kubeadm(lab) => lab.wait_control_plane().unwrap(),
             Self::Systemd(lab) => {
@@ -255,15 +245,15 @@ impl Site {
             (Recover, _) => {
                 self.corrupt(1);
                 self.corrupt(2);
-                until("the loss of the leader", PATIENCE, || {
-                    let status = self
-                        .etcdctl(0)
-                        .args(["endpoint", "status"])
-                        .ok()
-                        .unwrap_or_default();
-                    status.contains("no leader").then_some(()).ok_or(status)
-                })
-                .unwrap();
+                // The older releases wait for several timeouts if a member runs without a quorum.
+                match self {
+                    Self::Docker(lab) => lab.node(0).stop_etcd().unwrap(),
+                    Self::Systemd(lab) => drop(
+                        lab.shell(0, "systemctl kill -s KILL etcd; systemctl stop etcd")
+                            .unwrap(),
+                    ),
+                    Self::Kubeadm(_) => {}
+                }
             }
             (Defrag, Self::Docker(lab)) => lab.raise_alarm(1, "NOSPACE").unwrap(),
             (Promote, Self::Docker(lab)) => {
@@ -306,7 +296,7 @@ impl Site {
     fn operator(&self, release: &Release<'_>) -> Operator {
         let access = match self {
             Self::Docker(lab) => lab.docker_flags(),
-            Self::Kubeadm(lab) if release.commit == RELEASES[0].0 => {
+            Self::Kubeadm(lab) if release.commit == FIRST => {
                 lab.set_kubelet_endpoint(1, KubeletEndpoint::Balancer)
                     .unwrap();
                 let kubeconfig = lab.kubeconfig_of(0).unwrap();
