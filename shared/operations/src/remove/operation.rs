@@ -5,7 +5,7 @@
 use async_trait::async_trait;
 use base::error::ShownError;
 use diagnosis::blockers::{Candidate, MachineAccess, cluster_api_refusal};
-use diagnosis::model::{ApiServer, MemberId, Refusal, RefusalId};
+use diagnosis::model::{ApiServer, ListSource, MemberId, Refusal, RefusalId};
 use engine::journal::Outcome;
 use engine::{Context, Failure, Operation, Report, Step, StepId, StepText, Steps, Summary};
 use node::view::NodeView;
@@ -119,7 +119,13 @@ impl Operation for Removal {
         // Once `Remove` has begun, a member list that no quorum confirmed may predate the removal.
         let is_list_reliable =
             self.state.observation.has_current_list() || run.furthest < Some(StepId::Remove);
-        let is_still_listed = is_list_reliable && !self.ids_to_remove().is_empty();
+        // If no member responds, the list can lack the id of a member that joined later.
+        let is_list_unknown = matches!(
+            self.state.observation.list_source,
+            ListSource::Configuration | ListSource::Cache | ListSource::None
+        );
+        let is_still_listed =
+            is_list_reliable && (is_list_unknown || !self.ids_to_remove().is_empty());
         let may_be_removed = run.old_id.is_some() && !is_still_listed;
         let sentence = "the member may already be removed, and etcd never accepts its id again";
         let refusal = Refusal::new(RefusalId::TooLate, sentence, "Resume the removal instead.");

@@ -7,7 +7,7 @@
 //! old member can be *restored* from that definition. Afterwards, the new one can only be *withdrawn*:
 //! stopped and removed.
 
-use diagnosis::model::{Refusal, RefusalId};
+use diagnosis::model::{ListSource, Refusal, RefusalId};
 use engine::journal::Outcome;
 use engine::{Failure, StepId, refuse};
 
@@ -27,14 +27,18 @@ impl Replacement {
             return is_data_in_place;
         };
         let observation = &self.state.observation;
-        // If no member responds, only the journal shows whether this run may have removed the member.
-        if observation.listed().next().is_none() {
-            return !self.has_begun_step(StepId::Remove);
+        let is_listed = observation.listed().any(|(entry, _)| entry.id == old_id);
+        match observation.list_source {
+            ListSource::Linearizable { .. } => is_listed,
+            // This list may be older than the removal. Trust it only while the data is in place, because
+            // the old process would otherwise start with an empty data directory.
+            ListSource::Serializable { .. } => is_listed && is_data_in_place,
+            // No member responds, and these sources can lack the id of a member that joined later.
+            ListSource::Configuration | ListSource::Cache | ListSource::None => {
+                let done = self.context.run().done;
+                is_data_in_place && !done.iter().any(|(step, _)| *step == StepId::Remove)
+            }
         }
-        // A list that no quorum confirmed may be older than the removal. Trust it only while the data is in
-        // place, because the old process would otherwise start with an empty data directory.
-        (observation.has_current_list() || is_data_in_place)
-            && observation.listed().any(|(entry, _)| entry.id == old_id)
     }
 
     /// Puts the saved definition back. If none was saved, the run has not stopped the member yet.
@@ -94,6 +98,13 @@ impl Replacement {
                 return Ok((Outcome::ClosedIncomplete, format!("withdrawn: {hazard}")));
             }
             self.restore_old_process().await?;
+            if self.has_begun_step(StepId::Remove) && !self.state.observation.has_current_list() {
+                self.context.warn(&format!(
+                    "its removal had begun, and no quorum confirms that \"{name}\" is still a member. If it \
+                     was removed, it will exit. Check the cluster:\n  {}",
+                    self.context.options.health_command()
+                ));
+            }
             let sentence = format!("rolled back: \"{name}\" is as it was before");
             return Ok((Outcome::RolledBack, sentence));
         }

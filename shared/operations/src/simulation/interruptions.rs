@@ -307,12 +307,18 @@ fn a_removal_waits_for_an_election_of_several_rounds() {
 #[test]
 fn a_rollback_without_a_quorum_starts_the_member_on_a_full_disk() {
     // If the disk fills later, the lock file exists, but still names the killed process.
-    for was_always_full in [true, false] {
+    let check = |kind, was_always_full: bool| {
         let mut world = World::new(3);
         world.corrupt(1);
         world.nodes[1].is_disk_full = was_always_full;
+        // The ids that follow from these settings are not the real ones, as after an earlier replacement.
+        let peers = world
+            .nodes
+            .iter()
+            .map(|it| format!("{}={}", it.name(), it.peer_url()));
+        world.nodes[0].initial_cluster = was_always_full.then_some(Vec::from_iter(peers).join(","));
         let mut killed = (0..).map(|point| {
-            let trial = Trial::new(Kind::Replace, &(world.clone(), 3));
+            let trial = Trial::new(kind, &(world.clone(), 3));
             assert!(trial.start(Some((Interruption::Kill, point))).is_none());
             trial
         });
@@ -325,5 +331,11 @@ fn a_rollback_without_a_quorum_starts_the_member_on_a_full_disk() {
         trial.reopen(ROLL_BACK).unwrap();
         assert!(trial.simulator.world().nodes[1].is_started);
         assert_eq!(trial.load_journal().outcome, Some(Outcome::RolledBack));
-    }
+    };
+    // Each rollback waits for a quorum with which to release the lock.
+    std::thread::scope(|scope| {
+        scope.spawn(|| check(Kind::Replace, true));
+        scope.spawn(|| check(Kind::Replace, false));
+        scope.spawn(|| check(Kind::Remove, true));
+    });
 }

@@ -104,8 +104,6 @@ pub(crate) trait MemberOperation: ClusterOperation {
         context.node.as_ref()?;
         let reason = reason_not_to_restart(context, self.definition()?, self.node_view())?;
         let (name, options) = (context.run().member, &context.options);
-        // Suggest `etcd-health` only for a running member. It does not read a stopped member's files, so it
-        // would advise starting that member.
         let next = match self.node_view().runtime {
             RuntimeState::Running => format!("Check the cluster:\n  {}", options.health_command()),
             _ => format!(
