@@ -223,3 +223,22 @@ fn a_data_dir_tells_database_and_log_together() {
     let faults = report["faults"].to_string();
     assert!(faults.contains("database_ahead_of_wal"), "{faults}");
 }
+
+#[test]
+fn a_rejected_argument_is_quoted_without_its_password() {
+    for flag in [
+        "",
+        "--dial-timeout=",
+        "--docker-host=",
+        "--ssh=",
+        "--endpoints=",
+    ] {
+        let mut health = Command::new(env!("CARGO_BIN_EXE_kubectl-etcd_health"));
+        let output = health
+            .arg(format!("{flag}bad://me:s3cret,s3cret@127.0.0.1:1"))
+            .output()
+            .unwrap();
+        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        assert!(!format!("{output:?}").contains("s3cret"), "{output:?}");
+    }
+}

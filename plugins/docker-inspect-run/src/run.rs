@@ -44,8 +44,7 @@ pub fn run(argv: Vec<OsString>) -> ExitCode {
         Err(error) => {
             // clap also returns help and version as errors. Only invalid usage goes to stderr.
             let code = if error.use_stderr() { 2 } else { 0 };
-            // A closed pipe is all that can go wrong here.
-            let _ = error.print();
+            cli::output::print_parse_error(&error);
             return ExitCode::from(code);
         }
     };

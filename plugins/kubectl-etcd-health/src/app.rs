@@ -83,8 +83,7 @@ pub fn run() -> u8 {
     let app = match parsed {
         Ok(app) => app,
         Err(error) => {
-            // clap prints help and version to stdout, errors to stderr, in its own style.
-            let _ = error.print();
+            cli::output::print_parse_error(&error);
             return match error.kind() {
                 ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => exit::HEALTHY,
                 _ => exit::USAGE,

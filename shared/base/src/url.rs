@@ -6,9 +6,27 @@
 const MAX_SCHEMES: usize = 16;
 const LIST_SEPARATORS: [char; 5] = [',', ';', '|', '=', '?'];
 
+/// Returns the password of a value that is one whole address, with or without a scheme.
+fn password(address: &str) -> Option<&str> {
+    let (login, _) = address.rsplit_once('@')?;
+    let (_, rest) = login.split_once(':')?;
+    match rest.strip_prefix("//") {
+        Some(login) => Some(login.split_once(':')?.1),
+        None => Some(rest),
+    }
+}
+
+/// Hides the password of `address` wherever `text` quotes it.
+pub fn hide_password_of(address: &str, text: &str) -> String {
+    match password(address) {
+        Some(password) => text.replace(&format!(":{password}@"), ":…@"),
+        None => text.to_owned(),
+    }
+}
+
 /// Returns the `user[:password]` at the start of the text that follows a URL's `://`.
 pub fn login(after_scheme: &str) -> Option<&str> {
-    let url = rest_of_url(after_scheme);
+    let url = rest_of_url(after_scheme)?;
     let mut slashes = url.match_indices('/').map(|(index, _)| index);
     let path = slashes.find(|&index| {
         let mut starts = index.saturating_sub(2)..index;
@@ -23,15 +41,17 @@ pub fn login(after_scheme: &str) -> Option<&str> {
 }
 
 /// Cuts the text at a space, at the end of a quoted string, or at the next URL of a list.
-fn rest_of_url(text: &str) -> &str {
+/// Returns `None` if no `@` is near.
+fn rest_of_url(text: &str) -> Option<&str> {
     let limit = text.match_indices("://").nth(MAX_SCHEMES);
     let text = limit.map_or(text, |(index, _)| &text[..index]);
-    let word = text.split(char::is_whitespace).next().unwrap_or_default();
+    let at = text.find('@')?;
+    let word = text
+        .split(char::is_whitespace)
+        .next()
+        .filter(|word| word.len() > at)?;
     // What is certainly a password can contain anything up to its `@`.
-    let start = word
-        .find('@')
-        .filter(|_| starts_with_password(word))
-        .unwrap_or(0);
+    let start = if starts_with_password(word) { at } else { 0 };
     let mut is_list = false;
     let end = word[start..].char_indices().find(|&(offset, c)| {
         let next = &word[start + offset + c.len_utf8()..];
@@ -42,7 +62,7 @@ fn rest_of_url(text: &str) -> &str {
             _ => false,
         }
     });
-    end.map_or(word, |(offset, _)| &word[..start + offset])
+    Some(end.map_or(word, |(offset, _)| &word[..start + offset]))
 }
 
 /// Whether the first colon follows a name, and is not followed by a port.
@@ -107,6 +127,20 @@ mod tests {
             ] {
                 assert_eq!(login(&format!("{address}{rest}")), None, "{address}{rest}");
             }
+        }
+    }
+
+    #[test]
+    fn the_start_of_a_password_is_not_a_scheme() {
+        for address in [
+            "me:a://b@host",
+            "--host=tcp://me:a://b@host",
+            "ssh://me@host:22",
+        ] {
+            assert_eq!(
+                hide_password_of(address, address),
+                address.replace("a://b", "…")
+            );
         }
     }
 }

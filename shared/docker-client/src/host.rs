@@ -48,7 +48,7 @@ impl DockerHost {
     /// Parses an address. As in docker's `--host`, a bare `host:port` means `tcp://`.
     pub fn parse(value: &str) -> Result<Self, EngineError> {
         let invalid = |why: &str| EngineError::BadHost {
-            value: without_password(value),
+            value: base::url::hide_password_of(value, value),
             why: why.to_owned(),
         };
         let trimmed = value.trim();
@@ -78,20 +78,6 @@ impl DockerHost {
             _ => Err(invalid("the scheme must be unix, ssh, tcp, http or https")),
         }
     }
-}
-
-fn without_password(value: &str) -> String {
-    let scheme_end = value
-        .find(':')
-        .filter(|&index| value[index..].starts_with("://"))
-        .map_or(0, |index| index + "://".len());
-    let (scheme, rest) = value.split_at(scheme_end);
-    if let Some((login, host)) = rest.rsplit_once('@')
-        && let Some((user, _)) = login.split_once(':')
-    {
-        return format!("{scheme}{user}:…@{host}");
-    }
-    value.to_owned()
 }
 
 /// Parses `[user@]host[:port][/path]`, the part of an address after `ssh://`.
@@ -248,10 +234,5 @@ mod tests {
             assert!(!error.contains("secret"), "{error}");
             assert!(error.contains("u:…@host"), "{error}");
         }
-    }
-
-    #[test]
-    fn the_start_of_a_password_is_not_a_scheme() {
-        assert_eq!(without_password("me:a://b@host"), "me:…@host");
     }
 }

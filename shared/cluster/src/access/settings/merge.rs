@@ -109,6 +109,10 @@ impl Settings {
             (&env_endpoints, Origin::Environment),
             (&file.endpoints, Origin::ContextFile),
         ]);
+        // Reject a login first. If its password has a comma, the part before it would be quoted as an endpoint.
+        if let Some(with_login) = endpoints.iter().rfind(|url| url.contains('@')) {
+            etcd_api::Endpoint::parse(with_login, /* default_tls */ true)?;
+        }
         let path = |flag: &Option<PathBuf>, name: &str, file: &Option<PathBuf>| {
             flag.clone()
                 .or_else(|| etcd_env(name).map(PathBuf::from))
