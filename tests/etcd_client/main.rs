@@ -313,9 +313,11 @@ impl Clients {
         let id = added.id.to_string();
         assert!(added.is_learner && members.contains(&added));
         self.same_members(&members).await;
+        // An added member's id depends on its URL and the second, so repeating `url` can give either of two errors.
+        let taken = &members.iter().find(|it| it.id == first).unwrap().peer_urls[0];
         self.same_error(
-            self.ours.member_add(vec![url.clone()], true).await,
-            &["member-add", &url],
+            self.ours.member_add(vec![taken.clone()], true).await,
+            &["member-add", taken],
         );
         self.same_error(
             self.ours.member_promote(added.id).await,
