@@ -309,9 +309,11 @@ fn a_rollback_without_a_quorum_starts_the_member_on_a_full_disk() {
     // If the disk fills later, the lock file exists, but still names the killed process.
     let check = |kind, was_always_full: bool| {
         let mut world = World::new(3);
+        // After an earlier replacement, the member's id does not follow from `--initial-cluster`.
+        world.member_list[1].id.0 += 1;
+        world.nodes[1].write_log(world.member_list[1].id, world.cluster);
         world.corrupt(1);
         world.nodes[1].is_disk_full = was_always_full;
-        // The ids that follow from these settings are not the real ones, as after an earlier replacement.
         let peers = world
             .nodes
             .iter()
