@@ -8,8 +8,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use cluster::access::Topology;
-use diagnosis::model::MetricSample;
 use engine::journal::{Entry, JOURNAL_FILE, Outcome, load_definition, load_runs};
+use model::MetricSample;
 use node::view::{LockHolder, MemberDefinition, RunRecord};
 use serde_json::Value;
 

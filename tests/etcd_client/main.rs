@@ -11,7 +11,6 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use diagnosis::model::{ListedMember, MemberId};
 use etcd_api::wire::{
     Compare, CompareUnion, DeleteRangeRequest, Operation, PutRequest, RangeRequest, RequestOp,
     TxnRequest,
@@ -20,6 +19,7 @@ use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError};
 use lab::loopback::EtcdProcesses;
 use lab::setup::{EtcdBinaries, EtcdRelease, ReferenceClient};
 use lab::{PATIENCE, Run};
+use model::{ListedMember, MemberId};
 use net::{Pem, TlsMaterial};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};

@@ -73,7 +73,7 @@ pub fn inspected_then_moved() {
 pub fn stopped_then_all_moved() {
     let (lab, operator) = cluster(EVERY_NODE);
     let keys = data(lab.etcdctl_on([lab.node(0)]), "/registry/lab.");
-    let stopped = lab.node(2).host_path(diagnosis::recovery::STOPPED_MANIFEST);
+    let stopped = lab.node(2).host_path(model::STOPPED_MANIFEST);
     fs::create_dir_all(stopped.parent().unwrap()).unwrap();
     fs::rename(lab.node(2).host_path(MANIFEST), &stopped).unwrap();
     // The files that count are those which the manifest mounts, and not those at `--data-dir`.

@@ -5,9 +5,9 @@
 use std::path::Path;
 use std::sync::Mutex;
 
-use diagnosis::model::Observation;
 use diagnosis::testing::procedures::process_commands;
 use lab::{OF_THE_MACHINE, Output, PATIENCE, Run, until, user_command};
+use model::Observation;
 
 const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
 /// The size of the terminal that a report must fit.
@@ -67,7 +67,7 @@ impl Operator {
     /// Checks that the test has run every command for which it is cited as evidence.
     pub fn assert_evidence(&self, test: &str) {
         assert_eq!(
-            diagnosis::evidence::claimed_but_not_run(test, &self.ran.lock().unwrap()),
+            planner::evidence::claimed_but_not_run(test, &self.ran.lock().unwrap()),
             [""; 0]
         );
     }

@@ -6,11 +6,12 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use base::shell::quote;
-use diagnosis::evidence::{caveat, commands_in_text};
-use diagnosis::model::{Distribution, Remedy};
 use diagnosis::testing::procedures::{all, catalogue_remedies};
 use lab::setup::{EtcdBinaries, EtcdRelease};
 use lab::{Lab, LabSpec, PATIENCE, ServiceLab, Style, until};
+use model::Distribution;
+use planner::Remedy;
+use planner::evidence::{caveat, commands_in_text};
 
 use crate::operator::Operator;
 

@@ -7,9 +7,9 @@
 use std::fs;
 use std::process::Command;
 
-use diagnosis::model::RefusalId;
 use lab::fault::Fault;
 use lab::{LabSpec, PATIENCE, until};
+use planner::RefusalId;
 
 use crate::stand::Stand;
 

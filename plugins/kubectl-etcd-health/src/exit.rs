@@ -3,7 +3,7 @@
 //! The exit codes, which docs/reference/exit-codes.md lists.
 
 use base::error::Kind;
-use diagnosis::model::Verdict;
+use diagnosis::report::Verdict;
 
 /// Every member is healthy (`logs`, `db`: sound).
 pub const HEALTHY: u8 = 0;

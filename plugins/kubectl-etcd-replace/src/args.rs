@@ -11,12 +11,12 @@ use clap::Args;
 use cli::output::Printer;
 use cluster::access::args::AccessArgs;
 use cluster::access::{self, parse_duration};
-use diagnosis::model::RefusalId;
 use engine::command::Mode;
 use engine::interrupt::cancel_on_interrupt;
 use engine::journal::runs_directory;
 use engine::output::Format;
 use engine::{Choices, Environment, NetworkBackend, Options};
+use planner::RefusalId;
 
 use crate::overrides::{self, Overrides};
 

@@ -4,7 +4,7 @@
 //! flag skips one of them, and there is no flag for all.
 
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, Error, FromArgMatches};
-use diagnosis::model::RefusalId::{self, *};
+use planner::RefusalId::{self, *};
 
 /// Returns the flags of those `refusals` that can be overridden.
 pub fn flags(refusals: &[RefusalId]) -> Vec<Arg> {

@@ -7,14 +7,15 @@
 use std::path::Path;
 
 use base::shell::quote;
-
-use crate::model::{
+use model::releases::ETCDCTL_API_VARIABLE;
+use model::url::bracket_ipv6;
+use model::{
     Distribution, MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation,
-    ProcessState, Via,
+    ProcessState, Via, kubectl_with, translate_flags,
 };
-use crate::recovery::{static_pod_start_command, static_pod_stop_script};
-use crate::releases::ETCDCTL_API_VARIABLE;
-use crate::script::{bracket_ipv6, chain_if_any};
+use planner::script::chain_if_any;
+
+use crate::procedures::static_pod::{static_pod_start_command, static_pod_stop_script};
 
 /// etcdctl's flags and their environment variables. Commands set the variable, because etcdctl rejects
 /// a flag whose variable is also exported (pkg/flags/flag.go, verifyEnv).
@@ -28,49 +29,9 @@ const ETCDCTL_VARIABLES: &[(&str, &str)] = &[
         "ETCDCTL_INSECURE_SKIP_TLS_VERIFY",
     ),
 ];
-/// Our flags and their equivalents in kubectl.
-const KUBECTL_FLAGS: &[(&str, &str)] = &[
-    ("--kubeconfig", "--kubeconfig"),
-    ("--context", "--context"),
-    ("--as", "--as"),
-    ("--as-group", "--as-group"),
-    ("--kube-user", "--user"),
-    ("--kube-cluster", "--cluster"),
-    (
-        "--kube-insecure-skip-tls-verify",
-        "--insecure-skip-tls-verify",
-    ),
-];
 
 /// The `seen_on` of a process that was found on the local machine.
 const THIS_MACHINE: &str = "this machine";
-
-/// Builds a kubectl command with the access flags that kubectl supports.
-pub fn kubectl_with(flags: &[String], words: &str) -> String {
-    let flags = translate_flags(flags, KUBECTL_FLAGS);
-    let flags = flags.iter().map(|(flag, value)| format!("{flag} {value}"));
-    let flags: String = flags.map(|flag| flag.trim_end().to_owned() + " ").collect();
-    format!("kubectl {flags}{words}")
-}
-
-/// Returns the flags that `mapping` maps to another program's names, with their values.
-/// A value follows `=` or a space within the same element of `flags`, or is the next element.
-fn translate_flags<'k>(flags: &[String], mapping: &[(&str, &'k str)]) -> Vec<(&'k str, String)> {
-    let mut translated = Vec::new();
-    let mut words = flags.iter().peekable();
-    while let Some(word) = words.next() {
-        let (name, mut value) = word.split_once(['=', ' ']).unwrap_or((word, ""));
-        if let Some((_, theirs)) = mapping.iter().find(|(ours, _)| *ours == name) {
-            if value.is_empty()
-                && let Some(next) = words.next_if(|next| !next.starts_with("--"))
-            {
-                value = next.as_str();
-            }
-            translated.push((*theirs, value.to_owned()));
-        }
-    }
-    translated
-}
 
 /// Builds commands that reach the members in the same way as the observation did.
 #[derive(Clone, Copy, Debug)]
@@ -143,7 +104,7 @@ impl Commands<'_> {
     /// A command that runs as root on a member's machine, however that member was found.
     pub fn on_member(&self, member: &MemberObservation, command: &str) -> String {
         let node = member.node.as_ref().map(|node| node.name.as_str());
-        let host = node.or_else(|| crate::url::host(member.endpoint.as_ref()?));
+        let host = node.or_else(|| model::url::host(member.endpoint.as_ref()?));
         self.on_member_at(member, host.unwrap_or(&member.label), command)
     }
 

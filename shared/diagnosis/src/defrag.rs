@@ -4,11 +4,13 @@
 
 use std::time::Duration;
 
-use crate::blockers::{Candidate, quorum};
-use crate::model::{AlarmKind, Distribution, Refusal, RefusalId};
-use crate::releases::{
+use model::releases::{
     DEFRAG_CORRUPTS_DATA, DEFRAG_RACES_SNAPSHOT, INCONSISTENT_AFTER_DEFRAG_CRASH,
 };
+use model::{AlarmKind, Distribution};
+use planner::{Refusal, RefusalId};
+
+use crate::blockers::{Candidate, quorum};
 use crate::rules::{is_fragmented, is_near_quota, is_quota_guessed, may_shrink, quota_bytes};
 use crate::view::{ClusterView, MemberView, Target, labels};
 

@@ -7,9 +7,9 @@ use std::fmt::Write as _;
 
 use base::error::ShownError;
 use etcd_logs::Catalogue;
+use planner::RefusalId;
 
 use crate::blockers::quorum::RESTORE_STEPS;
-use crate::model::RefusalId;
 use crate::rules::{self, Rule};
 
 pub fn explain(id: &str) -> Result<String, ShownError> {

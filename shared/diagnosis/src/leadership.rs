@@ -5,9 +5,10 @@
 use std::time::Duration;
 
 use base::shell::quote;
+use model::{AlarmKind, MetricSample};
+use planner::{Refusal, RefusalId};
 
 use crate::blockers::{Candidate, quorum};
-use crate::model::{AlarmKind, MetricSample, Refusal, RefusalId};
 use crate::view::{ClusterView, MemberView, Target};
 
 const FSYNC: &str = "etcd_disk_wal_fsync_duration_seconds";
@@ -198,8 +199,8 @@ impl<'a> ClusterView<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Alarm, Observation, Probe, ProbeErrorKind};
     use crate::testing::*;
+    use model::{Alarm, Observation, Probe, ProbeErrorKind};
 
     /// Each pair is `(seconds, recent)`: the member took `seconds` for its first 1,000 syncs, and then
     /// one second for `recent` more. The first member leads.

@@ -4,10 +4,10 @@
 //! `Contents` is the analysis of what fills the database: current values, which are *live*, or old revisions.
 
 use base::human::human_bytes;
+use model::{Contents, Distribution, EtcdConfig, MemberId, ProcessKind, Via};
+use planner::{Refusal, RefusalId, Remedy};
 
-use crate::model::{
-    Contents, Distribution, EtcdConfig, MemberId, ProcessKind, Refusal, RefusalId, Remedy, Via,
-};
+use crate::distributions::HasProcedures as _;
 use crate::view::{ClusterView, MemberView, labels};
 
 pub const FLAG: &str = "quota-backend-bytes";

@@ -7,13 +7,14 @@ pub mod nodes;
 pub mod procedures;
 
 use jiff::Timestamp;
-
-use crate::model::{
-    AccessReport, Assessment, CertificateFacts, ClusterId, EtcdConfig, Finding, HashKv, HttpHealth,
-    ListSource, ListedMember, LogTail, MemberId, MemberObservation, MetricSample, Metrics,
-    OBSERVATION_SCHEMA, Observation, Probe, ProbeErrorKind, ProcessKind, ProcessObservation,
-    ProcessState, ReadProbe, ResponseHeader, Status, TlsObservation, Via,
+use model::{
+    AccessReport, CertificateFacts, ClusterId, EtcdConfig, HashKv, HttpHealth, ListSource,
+    ListedMember, LogTail, MemberId, MemberObservation, MetricSample, Metrics, OBSERVATION_SCHEMA,
+    Observation, Probe, ProbeErrorKind, ProcessKind, ProcessObservation, ProcessState, ReadProbe,
+    ResponseHeader, Status, TlsObservation, Via,
 };
+
+use crate::report::{Assessment, Finding};
 use crate::rules::assess;
 
 pub const CLUSTER: ClusterId = ClusterId(0x7b11_b47d_cc52_10c4);

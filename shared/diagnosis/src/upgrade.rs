@@ -10,10 +10,11 @@ use std::fmt;
 use std::str::FromStr;
 
 use base::human::pluralize;
+use model::releases::{flag_removed_in, minimum_before_upgrade_to};
+use model::{EtcdConfig, Version};
 use serde::Serialize;
 
-use crate::model::{Assessment, EtcdConfig, Verdict, Version};
-use crate::releases::{flag_removed_in, minimum_before_upgrade_to};
+use crate::report::{Assessment, Verdict};
 
 /// A minor version whose upgrade requirements are known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -377,9 +378,9 @@ impl UpgradeItem {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{MemberObservation, ProbeErrorKind};
     use crate::rules::assess;
     use crate::testing::{answered, cluster, fail_all_probes, member_mut, status};
+    use model::{MemberObservation, ProbeErrorKind};
 
     fn check(
         version: &str,

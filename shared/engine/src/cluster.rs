@@ -12,16 +12,15 @@ use base::retry::{RETRY_PAUSE, Retry};
 use cluster::access::api::etcdctl::PodEtcdctl;
 use cluster::access::{Access, CacheKeys, ExpectedCluster, Settings, SilentHosts};
 use cluster::observe::{ObserveOptions, observe};
-use diagnosis::model::{AccessReport, ClusterId, Observation, ProcessObservation, Via};
 use diagnosis::view::ClusterView;
 use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError, StreamFactory};
+use model::{AccessReport, ClusterId, Observation, ProcessObservation, Via};
 use net::TlsMaterial;
 use node::view::LockHolder;
 use node::{NodeRequest, OpenOutcome};
 use tokio::sync::mpsc;
 
-use crate::lock;
-use crate::{Backend, Options, endpoints};
+use crate::{Backend, Options, endpoints, lock};
 
 /// How long to wait for the discovered cluster to answer again, while only another cluster responds.
 const WRONG_CLUSTER_SECONDS: u32 = 10;
@@ -52,7 +51,7 @@ struct Discovery {
     seeds: Vec<Endpoint>,
     processes: Vec<ProcessObservation>,
     cache_keys: CacheKeys,
-    kubernetes: Option<diagnosis::model::KubernetesObservation>,
+    kubernetes: Option<model::KubernetesObservation>,
     dialer: Dialer,
 }
 

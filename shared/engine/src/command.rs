@@ -8,13 +8,12 @@ use base::error::{Kind, ShownError};
 use base::human::human_time;
 use cli::output::Style;
 use cli::system::{may_prompt, shutdown_signal};
-use diagnosis::model::{Refusal, RefusalId};
+use planner::{Refusal, RefusalId};
 
-use crate::changes;
 use crate::interrupt::read_line;
 use crate::output::{self, Format};
 use crate::run::{self, Halt};
-use crate::{Context, Failure, Operation, Plan, exit};
+use crate::{Context, Failure, Operation, Plan, changes, exit};
 
 /// The flags that decide how far [`start`] goes.
 #[derive(Clone, Copy, Debug, Default)]

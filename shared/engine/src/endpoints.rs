@@ -2,9 +2,9 @@
 
 //! Tells apart the endpoints of etcd clusters that share nodes, so that an operation talks only to its own.
 
-use diagnosis::model::{ClusterId, Observation};
 use diagnosis::view::ClusterView;
 use etcd_api::Endpoint;
+use model::{ClusterId, Observation};
 
 /// The endpoints at which members of `cluster` respond.
 pub fn of_cluster(observation: &Observation, cluster: ClusterId) -> Vec<Endpoint> {

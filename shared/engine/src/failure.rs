@@ -2,9 +2,9 @@
 //! The ways in which a step can fail, and the conversions from other errors.
 
 use base::error::{Kind, ShownError};
-use diagnosis::model::Refusal;
 use etcd_api::EtcdError;
 use node::NodeError;
+use planner::Refusal;
 
 use crate::journal::JournalError;
 

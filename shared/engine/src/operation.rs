@@ -4,7 +4,7 @@
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use diagnosis::model::Refusal;
+use planner::Refusal;
 
 use crate::journal::Outcome;
 use crate::{Context, Failure, Report, StepId, Summary};

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use base::shell::quote;
-use diagnosis::model::{Refusal, RefusalId};
 use node::NodeRequest;
+use planner::{Refusal, RefusalId};
 use serde::{Deserialize, Serialize};
 
 const DEFAULT_WAIT: Duration = Duration::from_secs(1800);

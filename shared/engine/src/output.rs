@@ -9,7 +9,7 @@ use base::wrap::TextWidth;
 use clap::ValueEnum;
 use cli::invocation::with_invoked_names;
 use cli::output::{Printer, Style};
-use diagnosis::model::Refusal;
+use planner::Refusal;
 use serde::Serialize;
 
 use crate::journal::Outcome;

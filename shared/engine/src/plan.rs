@@ -2,7 +2,8 @@
 
 //! The plan that the user sees before anything is changed.
 
-use diagnosis::model::{ClusterId, Refusal, RefusalId};
+use model::ClusterId;
+use planner::{Refusal, RefusalId};
 use serde::Serialize;
 
 use crate::{Kind, Operation, StepId, StepText};

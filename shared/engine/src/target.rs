@@ -5,11 +5,11 @@
 //! An "entry" is a member's entry in etcd's member list. A removed member may have only a process.
 
 use base::error::ShownError;
-use diagnosis::model::{
-    ClusterId, EtcdConfig, ListedMember, MemberObservation, Observation, ProcessObservation,
-};
 use diagnosis::view::{ClusterView, Target};
 use etcd_api::Endpoint;
+use model::{
+    ClusterId, EtcdConfig, ListedMember, MemberObservation, Observation, ProcessObservation,
+};
 
 use crate::journal::Run;
 use crate::{Cluster, endpoints};

@@ -4,12 +4,12 @@
 
 use std::time::Duration;
 
-use diagnosis::model::{
-    Alarm, AlarmKind, ClusterId, HashKv, ListedMember, MemberId, ReadProbe, ResponseHeader, Status,
-};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use http::uri::PathAndQuery;
+use model::{
+    Alarm, AlarmKind, ClusterId, HashKv, ListedMember, MemberId, ReadProbe, ResponseHeader, Status,
+};
 use tokio::time::timeout;
 use tonic::Request;
 use tonic::client::Grpc;

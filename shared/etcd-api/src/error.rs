@@ -7,7 +7,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use base::error::{Explain, Kind};
-use diagnosis::model::{ProbeError, ProbeErrorKind};
+use model::{ProbeError, ProbeErrorKind};
 use rustls::{AlertDescription, CertificateError};
 use tonic::Code;
 

@@ -2,7 +2,7 @@
 
 //! Reads a member's alarms from its status response.
 
-use diagnosis::model::{Alarm, AlarmKind, MemberId, Status, Version};
+use model::{Alarm, AlarmKind, MemberId, Status, Version};
 
 /// The first release whose status names the alarms.
 const ALARMS_IN_STATUS_SINCE: (u32, u32) = (3, 4);

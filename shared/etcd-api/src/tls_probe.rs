@@ -4,7 +4,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use diagnosis::model::TlsObservation;
+use model::TlsObservation;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};

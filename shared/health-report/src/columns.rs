@@ -4,10 +4,9 @@
 
 use base::human::human_bytes;
 use cli::output::Style;
-use diagnosis::model::{
-    Assessment, MemberAssessment, MemberHealth, MemberObservation, ProcessState,
-};
+use diagnosis::report::{Assessment, MemberAssessment, MemberHealth};
 use diagnosis::view::process_state;
+use model::{MemberObservation, ProcessState};
 
 const UNKNOWN: &str = "<unknown>";
 

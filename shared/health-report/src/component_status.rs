@@ -2,7 +2,7 @@
 
 //! Renders an assessment in the formats of `kubectl get componentstatus`.
 
-use diagnosis::model::{Assessment, MemberAssessment, MemberHealth};
+use diagnosis::report::{Assessment, MemberAssessment, MemberHealth};
 use serde_json::{Value, json};
 
 use super::table::table;
@@ -72,7 +72,7 @@ impl Condition {
         let reason = member.health.reason().unwrap_or_default();
         // Use the member's first finding, or else the reason why it is unhealthy.
         let finding = assessment.findings.iter().find(|finding| {
-            matches!(&finding.subject, diagnosis::model::Subject::Member { id, name }
+            matches!(&finding.subject, diagnosis::report::Subject::Member { id, name }
                 if *id == member.id && *name == member.label)
         });
         let explanation = finding.map_or_else(
@@ -102,9 +102,9 @@ impl Condition {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use diagnosis::model::ProbeErrorKind;
     use diagnosis::rules::assess;
     use diagnosis::testing::{cluster, fail_all_probes, member_mut};
+    use model::ProbeErrorKind;
 
     /// Assesses a cluster with one healthy, one unhealthy and one unknown member.
     fn mixed_assessment() -> Assessment {

@@ -6,7 +6,7 @@ use base::error::ShownError;
 use base::wrap::one_line;
 use cli::invocation::with_invoked_names;
 use cli::output::Style;
-use diagnosis::model::{Assessment, Severity, Verdict};
+use diagnosis::report::{Assessment, Severity, Verdict};
 use jiff::Timestamp;
 
 use crate::json::redacted;

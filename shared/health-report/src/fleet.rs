@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 use base::human::pluralize;
 use base::wrap::{TextWidth, one_line};
 use cli::invocation::with_invoked_names;
-use diagnosis::model::{Assessment, Verdict};
+use diagnosis::report::{Assessment, Verdict};
 use jiff::Timestamp;
 use serde::Serialize;
 

@@ -2,7 +2,7 @@
 
 //! Selects the renderer for an output format.
 
-use diagnosis::model::Assessment;
+use diagnosis::report::Assessment;
 
 use super::component_status::{component_status_list, component_status_table};
 use super::json::{pretty_json, to_json};

@@ -2,8 +2,9 @@
 
 //! Serializes an assessment without its secrets and log lines.
 
-use diagnosis::model::{Assessment, EtcdConfig, Probe};
+use diagnosis::report::Assessment;
 use etcd_logs::redact_setting;
+use model::{EtcdConfig, Probe};
 use serde_json::Value;
 
 /// Any serialisable value as indented JSON with a final newline.
@@ -47,9 +48,9 @@ fn hide_secrets(config: &mut EtcdConfig) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use diagnosis::model::{ManifestFile, ManifestFolder};
     use diagnosis::rules::assess;
     use diagnosis::testing::{cluster, member_mut};
+    use model::{ManifestFile, ManifestFolder};
 
     #[test]
     fn no_password_of_a_process_or_a_manifest_is_printed() {

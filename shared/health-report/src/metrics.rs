@@ -2,7 +2,7 @@
 
 //! The Prometheus text format, for node_exporter's textfile collector.
 
-use diagnosis::model::Verdict;
+use diagnosis::report::Verdict;
 use prometheus::{IntGaugeVec, Opts, Registry, TextEncoder};
 
 use crate::context::{ContextReport, VERDICTS};

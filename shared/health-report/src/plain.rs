@@ -5,7 +5,7 @@
 use std::fmt::Write as _;
 
 use cli::invocation::with_invoked_names;
-use diagnosis::model::Assessment;
+use diagnosis::report::Assessment;
 use diagnosis::rules::{Group, grouped};
 
 use super::text::{access_summary, notes, skipped_check_sentences};

@@ -8,9 +8,11 @@ use std::fmt::Write as _;
 use base::wrap::{TextWidth, one_line};
 use cli::invocation::with_invoked_names;
 use cli::output::Style;
-use diagnosis::model::{Assessment, Choice, Evidence, Finding, ListSource, Severity, Verdict};
+use diagnosis::report::{Assessment, Evidence, Finding, Severity, Verdict};
 use diagnosis::rules::grouped;
-use diagnosis::script::indented;
+use model::ListSource;
+use planner::Choice;
+use planner::script::indented;
 
 use super::table::table;
 use super::{ReportOptions, columns};

@@ -12,10 +12,6 @@
 #![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{
-    Alarm, AlarmKind, ListSource, MemberObservation, Observation, Probe, ProbeErrorKind,
-    ProcessState,
-};
 use diagnosis::rules::assess;
 use diagnosis::testing::{
     answered, cluster, crash_loop, fail_all_probes, id, isolate, listed, member_mut, now, tls,
@@ -23,6 +19,10 @@ use diagnosis::testing::{
 use diagnosis::view::{ClusterView, Target};
 use health_report::{OutputFormat, ReportOptions, render};
 use jiff::SignedDuration;
+use model::{
+    Alarm, AlarmKind, ListSource, MemberObservation, Observation, Probe, ProbeErrorKind,
+    ProcessState,
+};
 
 const COLUMNS: usize = 100;
 const ROWS: usize = 30;

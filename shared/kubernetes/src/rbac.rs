@@ -4,7 +4,7 @@
 
 use std::fmt::Write as _;
 
-use diagnosis::model::Via;
+use model::Via;
 
 struct Rule {
     resources: &'static [&'static str],

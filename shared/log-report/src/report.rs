@@ -4,7 +4,7 @@
 
 use std::fmt::Write as _;
 
-use diagnosis::model::{Severity, Verdict as ClusterVerdict};
+use diagnosis::report::{Severity, Verdict as ClusterVerdict};
 use diagnosis::rules::grouped;
 use diagnosis::saved::{Conclusion, EtcdctlOutput, SavedState, conclude};
 use etcd_logs::{

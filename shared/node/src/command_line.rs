@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use diagnosis::model::EtcdConfig;
+use model::EtcdConfig;
 
 use super::JoinSettings;
 use crate::paths::file_name;

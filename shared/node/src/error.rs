@@ -3,7 +3,7 @@
 //! The error type of all operations on a node.
 
 use base::error::{Explain, Kind, ShownError};
-use diagnosis::model::Refusal;
+use planner::Refusal;
 
 /// An operation on a node failed. `place` names the member, as in `etcd.service on this machine`.
 #[derive(Debug, thiserror::Error)]

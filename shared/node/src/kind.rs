@@ -6,10 +6,11 @@
 use async_trait::async_trait;
 use base::error::ShownError;
 use cluster::access::{DiscoveredNode, Settings};
-use diagnosis::model::{ListedMember, MemberObservation, Observation, ProcessObservation, Refusal};
 use diagnosis::rules::member_health;
 use diagnosis::view::Target;
 use etcd_api::Endpoint;
+use model::{ListedMember, MemberObservation, Observation, ProcessObservation};
+use planner::Refusal;
 
 use super::MemberManager;
 

@@ -6,8 +6,9 @@
 //! and starts it. If no kind matches, the user gets a *refusal*: the reason, and what to do instead.
 
 use base::error::{Kind, ShownError};
-use diagnosis::model::{Distribution, Refusal, RefusalId};
-use diagnosis::recovery::moved_manifest_hint;
+use diagnosis::procedures::static_pod::moved_manifest_hint;
+use model::Distribution;
+use planner::{Refusal, RefusalId};
 
 use super::docker::Docker;
 use super::service::SystemdService;

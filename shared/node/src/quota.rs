@@ -3,8 +3,8 @@
 //! Describes a change of one member's `--quota-backend-bytes`. A member manager plans it, and later applies
 //! or undoes it. It holds both the old and the new state, so it can be stored and repeated.
 
-use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::quota::FLAG;
+use planner::{Refusal, RefusalId};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 

@@ -4,8 +4,8 @@
 //! runtime (Docker, the kubelet or systemd).
 
 use base::human::pluralize;
-use diagnosis::model::{ProcessObservation, ProcessState};
 use jiff::{SignedDuration, Timestamp};
+use model::{ProcessObservation, ProcessState};
 
 use crate::view::RuntimeState;
 

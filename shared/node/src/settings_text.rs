@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn v3_discovery_is_removed_from_flags_variables_and_files() {
         use crate::command_line::flags_to_remove;
-        let flags = diagnosis::model::EtcdConfig::from_command(
+        let flags = model::EtcdConfig::from_command(
             ["--discovery-endpoints=http://d"],
             ["ETCD_DISCOVERY_TOKEN=t"],
         );

@@ -4,8 +4,9 @@
 //! after the Docker, static pod and systemd managers have all failed to match the member.
 
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{Distribution, ProcessKind, Refusal, RefusalId};
 use diagnosis::view::ClusterView;
+use model::{Distribution, ProcessKind};
+use planner::{Refusal, RefusalId};
 
 use super::NodeRequest;
 

@@ -6,11 +6,10 @@
 //! *definition* (container or manifest) by renaming them with a *stamp*, which is a timestamp. The
 //! *helper* is this tool's binary on the node, which may see other paths from a container.
 
-pub use diagnosis::model::WalIdentity;
-use diagnosis::model::{
-    CertificateFacts, ClusterId, EtcdConfig, MemberId, Refusal, RefusalId, Version,
-};
 use diagnosis::rules::bootstrap_ids;
+pub use model::WalIdentity;
+use model::{CertificateFacts, ClusterId, EtcdConfig, MemberId, Version};
+use planner::{Refusal, RefusalId};
 use serde::{Deserialize, Serialize};
 
 /// The script in a run's journal directory that re-creates the member's process as it was.

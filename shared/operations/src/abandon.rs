@@ -4,12 +4,13 @@
 //! run's lock files, which would block every other repair, and changes no member's data.
 
 use base::error::ShownError;
-use diagnosis::model::{Choice, Observation, Refusal, RefusalId};
 use diagnosis::view::{ClusterView, Target};
 use engine::journal::{Event, Outcome, Run, load_runs};
 use engine::{Context, Environment, Kind, Options, command, exit, target};
+use model::Observation;
 use node::NodeRequest;
 use node::view::{LockHolder, NodeView};
+use planner::{Choice, Refusal, RefusalId};
 
 use crate::{nodes, recover};
 

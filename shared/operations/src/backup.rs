@@ -6,10 +6,12 @@ use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
 use cli::system::{create_private_dir, sync_dir};
-use diagnosis::model::{ClusterId, RefusalId};
+use diagnosis::distributions::HasProcedures as _;
 use diagnosis::view::{ClusterView, MemberView};
 use engine::journal::Run;
 use engine::{Context, Environment, Failure, Kind};
+use model::ClusterId;
+use planner::RefusalId;
 use serde::Serialize;
 
 use crate::steps::{check_space, save_snapshot};

@@ -7,10 +7,10 @@
 
 use base::error::ShownError;
 use cluster::access::api::etcdctl::PodEtcdctl;
-use diagnosis::model::{Alarm, MemberId};
 use engine::lock::KEY;
 use engine::{Context, Failure};
 use etcd_api::{Endpoint, EtcdClient, EtcdError};
+use model::{Alarm, MemberId};
 
 pub struct MaintenanceClient<'a> {
     context: &'a Context,

@@ -6,13 +6,14 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use base::error::ShownError;
-use diagnosis::model::{Observation, ProcessKind, Refusal};
 use diagnosis::view::{MemberView, Target};
 use engine::Context;
 use engine::target::ResolvedTarget;
 use machine::Machine;
+use model::{Observation, ProcessKind};
 use node::view::Obstacle;
 use node::{MemberManager, NodeRequest, OpenOutcome};
+use planner::Refusal;
 
 pub struct ReachedNode {
     pub manager: Rc<dyn MemberManager>,

@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 use base::error::ShownError;
 use cluster::access::args::{AccessArgs, DockerHostArg};
 use cluster::access::{DisposableCluster, Environment, Login, Origin, Settings};
-use diagnosis::model::Via;
 use docker_client::Engine;
+use engine::Cluster;
+use model::Via;
 
 use super::error::RehearsalError;
 use super::{names, request};
-use engine::Cluster;
 
 /// How long the members may take to form a cluster, including reading a large restored database.
 const START_TIMEOUT: Duration = Duration::from_secs(120);

@@ -2,9 +2,8 @@
 //! Derives the size, version and flags of a rehearsal's cluster from a real cluster.
 
 use base::error::ShownError;
-use diagnosis::model::{EtcdConfig, Observation, Version};
-
 use engine::target;
+use model::{EtcdConfig, Observation, Version};
 
 const DEFAULT_MEMBERS: usize = 3;
 

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use cli::output::Printer;
-use diagnosis::model::Version;
 use docker_client::{Engine, EngineError};
+use model::Version;
 
 use super::cluster_spec::ClusterSpec;
 use super::error::RehearsalError;

@@ -8,8 +8,10 @@ use ::cluster::access::args::DockerHostArg;
 use ::cluster::access::{Login, Settings};
 use base::error::ShownError;
 use cli::output::Printer;
-use diagnosis::model::Version;
 use docker_client::Engine;
+use engine::journal::{Run, parse};
+use engine::{Choices, Cluster, Environment, Options};
+use model::Version;
 
 use super::cluster_spec::ClusterSpec;
 use super::directory::RehearsalDirectory;
@@ -18,9 +20,6 @@ use super::image::{ImageChoice, choose_image};
 use super::report::{REPORT_SCHEMA, Report};
 use super::timings::timings;
 use super::{cluster, fault, fill, names, restore};
-use engine::Cluster;
-use engine::journal::{Run, parse};
-use engine::{Choices, Environment, Options};
 
 #[derive(Clone, Debug, Default)]
 pub struct RehearsalOptions {
@@ -77,7 +76,7 @@ impl Rehearsal {
         }
         // etcd refuses to start with a flag that its release has removed.
         spec.flags.retain(|(flag, _)| {
-            diagnosis::releases::flag_removed_in(flag).is_none_or(|removed| version < removed)
+            model::releases::flag_removed_in(flag).is_none_or(|removed| version < removed)
         });
         let started = Instant::now();
         let members = spec.members;

@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //! The report of a rehearsed member replacement. Its field names are part of the JSON output.
 
-use diagnosis::model::{MemberId, Version};
-use serde::Serialize;
-
 use engine::StepId;
+use model::{MemberId, Version};
+use serde::Serialize;
 
 /// The name and version of the JSON schema.
 pub const REPORT_SCHEMA: &str = "kubectl-etcd/rehearsal/v1";

@@ -3,7 +3,7 @@
 //! Condenses a `top` report for the health check and `defrag`, whose advice for a full quota depends on how
 //! much is current data and how much is history.
 
-use diagnosis::model::Contents;
+use model::Contents;
 
 use crate::{Cause, Report, Source};
 

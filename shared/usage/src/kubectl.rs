@@ -2,7 +2,7 @@
 
 //! Builds the kubectl commands that `top` suggests for inspecting and deleting objects.
 
-use diagnosis::rules::kubectl_with;
+use model::kubectl_with;
 
 use crate::report::{Conclusion, KeyGroupUsage, Object, Report};
 

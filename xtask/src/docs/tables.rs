@@ -58,7 +58,7 @@ fn refusals() -> String {
          that was stopped is started again. A refusal without a flag cannot be overridden.\n\n\
          | ID | Refused when | Reason | Override |\n|---|---|---|---|\n",
     );
-    for kind in diagnosis::model::RefusalId::ALL {
+    for kind in planner::RefusalId::ALL {
         let flag = kind
             .override_flag()
             .map_or("none".to_owned(), |flag| format!("`{flag}`"));

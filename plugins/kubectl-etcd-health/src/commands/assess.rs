@@ -10,7 +10,7 @@ use cli::output::Printer;
 use cluster::access::{Settings, TopologyCache, open};
 use cluster::observe::{ObserveOptions, SampleCache, observe};
 use cluster::postmortem::{PostmortemOptions, add_evidence};
-use diagnosis::model::{Assessment, Verdict};
+use diagnosis::report::{Assessment, Verdict};
 use diagnosis::rules::{assess, recheck};
 use health_report::ReportOptions;
 use kubernetes::helper_pod::remove_all;

@@ -9,10 +9,11 @@ use cli::output::Printer;
 use cli::system::shutdown_signal;
 use cluster::access::args::{AccessArgs, ViaArg};
 use cluster::access::{Environment, Settings, prompt_for_password, settings, targets_kube_context};
-use diagnosis::model::{Assessment, Via};
+use diagnosis::report::Assessment;
 use diagnosis::view::ClusterView;
 use health_report::{ContextReport, FleetReport, OutputFormat, render};
 use kubernetes::{KubeOptions, cluster_roles, current_context};
+use model::Via;
 
 use super::assess::{assess_cluster, exit_code, remove_helper_pods, report_options, runtime};
 use super::check_args::CheckArgs;

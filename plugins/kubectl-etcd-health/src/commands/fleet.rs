@@ -10,7 +10,7 @@ use cli::output::Printer;
 use cli::system::{forbid_prompts, shutdown_signal};
 use cluster::access::args::KubeArgs;
 use cluster::access::{ContextFile, Environment, settings, targets_kube_context};
-use diagnosis::model::Assessment;
+use diagnosis::report::Assessment;
 use futures_util::{StreamExt as _, stream};
 use health_report::{ContextReport, FleetReport, Outcome, OutputFormat};
 use kubernetes::{Fleet, KubeError};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use base::error::{Kind, ShownError};
 use cli::output::{Printer, Style};
 use cli::system::shutdown_signal;
-use diagnosis::model::Assessment;
+use diagnosis::report::Assessment;
 use health_report::{OutputFormat, render};
 
 use super::assess::{assess_cluster, exit_code, report_options};

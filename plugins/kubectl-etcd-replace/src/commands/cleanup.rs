@@ -6,12 +6,12 @@ use std::io::{self, IsTerminal as _};
 use base::error::ShownError;
 use clap::Args;
 use cli::output::Printer;
-use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::view::ClusterView;
 use engine::interrupt::{cancel_on_interrupt, read_line};
 use engine::journal::{Outcome, Run, load_runs};
 use node::{Leftover, NodeError};
 use operations::replace::Replacement;
+use planner::{Refusal, RefusalId};
 
 use crate::args::{RunArgs, open_with_spinner};
 use crate::{exit, show};

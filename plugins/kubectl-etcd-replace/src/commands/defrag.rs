@@ -4,9 +4,9 @@
 use base::error::ShownError;
 use clap::Args;
 use cli::output::Printer;
-use diagnosis::model::RefusalId;
 use engine::command;
 use operations::defrag::Defrag;
+use planner::RefusalId;
 
 use crate::args::{ModeArgs, RunArgs, open_with_spinner};
 

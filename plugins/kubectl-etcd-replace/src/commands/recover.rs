@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use base::error::ShownError;
 use clap::Args;
 use cli::output::Printer;
-use diagnosis::model::RefusalId;
 use engine::command;
 use engine::interrupt::cancel_on_interrupt;
 use operations::recover::{Choices, Recovery};
+use planner::RefusalId;
 
 use crate::args::{ModeArgs, RunArgs};
 

@@ -11,7 +11,7 @@ use cli::output::Printer;
 use cluster::access::args::AccessArgs;
 use cluster::access::{self, Settings, parse_duration};
 use cluster::observe::{ObserveOptions, observe};
-use diagnosis::model::Observation;
+use model::Observation;
 
 use crate::rehearsal;
 use crate::show::Format;

@@ -13,10 +13,10 @@ use clap::Args;
 use cli::output::Printer;
 use cli::system::sync_dir;
 use diagnosis::distributions::restore_snapshot;
-use diagnosis::model::{Distribution, Remedy};
-use diagnosis::recovery::REVISION_BUMP;
 use engine::interrupt::cancel_on_interrupt;
 use engine::output;
+use model::{Distribution, REVISION_BUMP};
+use planner::Remedy;
 use salvage::{
     MinorVersion, Options, ProgressCallback, Replay, STAGED_DATABASE, Salvage, SalvageError,
     Summary, unconfirmed_file,

@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use diagnosis::model::{
+use etcd_api::{Endpoint, is_loopback_or_wildcard};
+use model::{
     KubernetesObservation, ListedMember, MemberObservation, NodeObservation, Probe,
     ProcessObservation, TlsObservation,
 };
-use etcd_api::{Endpoint, is_loopback_or_wildcard};
 
 use super::EndpointProbes;
 use super::process_match::{
@@ -302,7 +302,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use diagnosis::model::{ClusterId, MemberId, ReadProbe, ResponseHeader};
+    use model::{ClusterId, MemberId, ReadProbe, ResponseHeader};
 
     const SERVICE: &str = "http://etcd.databases.svc:2379";
 

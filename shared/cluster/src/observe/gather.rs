@@ -9,14 +9,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::error::ShownError;
-use diagnosis::model::{
-    ClusterId, HashKv, KubernetesObservation, ListedMember, MemberObservation, OBSERVATION_SCHEMA,
-    Observation, Probe, ProbeErrorKind, ProcessObservation, ResponseHeader, Via,
-};
 use etcd_api::Endpoint;
 use etcd_api::config::endpoints_from_config;
 use futures_util::future::{OptionFuture, join_all};
 use jiff::Timestamp;
+use model::{
+    ClusterId, HashKv, KubernetesObservation, ListedMember, MemberObservation, OBSERVATION_SCHEMA,
+    Observation, Probe, ProbeErrorKind, ProcessObservation, ResponseHeader, Via,
+};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;

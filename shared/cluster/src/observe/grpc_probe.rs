@@ -2,9 +2,9 @@
 
 //! The gRPC calls with which a member is probed.
 
-use diagnosis::model::{Alarm, Probe, ProbeErrorKind, ReadProbe, Status};
 use etcd_api::{Endpoint, EtcdClient, EtcdError, alarms_from_status};
 use futures_util::FutureExt as _;
+use model::{Alarm, Probe, ProbeErrorKind, ReadProbe, Status};
 use tokio::sync::oneshot;
 
 use super::hedged_read::{HEDGE_DELAY, first_answer};

@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use diagnosis::model::HttpHealth;
 use etcd_api::HttpPage;
+use model::HttpHealth;
 
 /// Reads `/health`: `{"health":"true","reason":""}` (3.4 has no reason; a plain "true" before 3.3).
 pub fn parse_health(url: String, page: &HttpPage) -> HttpHealth {

@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use diagnosis::model::ProbeErrorKind;
 use etcd_api::EtcdError;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use model::ProbeErrorKind;
 use tokio::time::{Instant, sleep, sleep_until};
 
 /// When to send another read in parallel. A healthy linearizable read takes milliseconds.

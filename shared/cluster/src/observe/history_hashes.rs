@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use diagnosis::model::Observation;
 use diagnosis::view::ClusterView;
+use model::Observation;
 
 use super::{GrpcSummary, Prober};
 

@@ -10,11 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use diagnosis::model::{
-    Distribution, MemberId, MemberObservation, MetricSample, Probe, ProbeErrorKind, Via,
-};
 use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory};
 use machine::{Machine, Socket};
+use model::{Distribution, MemberId, MemberObservation, MetricSample, Probe, ProbeErrorKind, Via};
 
 use super::Prober;
 use crate::access::DiscoveredNodes;

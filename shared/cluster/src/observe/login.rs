@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use diagnosis::model::ProbeErrorKind;
 use etcd_api::{EtcdClient, EtcdError};
+use model::ProbeErrorKind;
 use tokio::sync::watch;
 
 use super::hedged_read::{HEDGE_DELAY, first_answer};

@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
-use diagnosis::model::{
+use futures_util::future::join_all;
+use model::{
     Distribution, MemberObservation, Observation, ProcessObservation, ProcessState, StoredRaftState,
 };
-use futures_util::future::join_all;
 
 use crate::access::nodes::DiscoveredNodes;
 use crate::access::{attach_open_storage, attach_storage, leader_has_entry};

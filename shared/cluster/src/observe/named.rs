@@ -5,8 +5,8 @@
 //! A member that was wiped and started alone lists only itself. The addresses that the user named
 //! may then be the only evidence that the cluster had other members.
 
-use diagnosis::model::{Distribution, MemberObservation, Probe};
 use etcd_api::{Endpoint, is_loopback_or_wildcard};
+use model::{Distribution, MemberObservation, Probe};
 
 use super::process_match::peer_endpoints;
 use crate::access::NamedNode;

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use diagnosis::model::{ListedMember, ProcessObservation};
 use etcd_api::{Endpoint, is_loopback_or_wildcard};
+use model::{ListedMember, ProcessObservation};
 
 use super::EndpointProbes;
 
@@ -175,8 +175,8 @@ fn authority((host, port): &Address) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use diagnosis::model::EtcdConfig;
     use diagnosis::testing as build;
+    use model::EtcdConfig;
 
     /// Returns the process of member `index` in a cluster of `nodes` with these ports.
     fn process(index: usize, nodes: &[usize], client: u16, peer: u16) -> ProcessObservation {

@@ -6,10 +6,9 @@
 //! no connection from here, and the member has none to them either. Both are needed, because a firewall
 //! may block only this machine.
 
-use diagnosis::model::{ListedMember, MemberId, MetricSample, ProbeErrorKind};
-use diagnosis::view::quorum_size;
 use etcd_api::Endpoint;
 use futures_util::future::join_all;
+use model::{ListedMember, MemberId, MetricSample, ProbeErrorKind, quorum_size};
 
 use super::Prober;
 use super::assign::endpoints_by_member;

@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use diagnosis::model::{ListedMember, MemberObservation, PeerLink};
 use etcd_api::Endpoint;
 use futures_util::future::join_all;
 use machine::Machine;
+use model::{ListedMember, MemberObservation, PeerLink};
 use tokio::time::timeout;
 
 /// The node helper, which runs the test on the node, ends by itself within six seconds.
@@ -48,7 +48,7 @@ async fn test_link(machine: &dyn Machine, peer: &ListedMember) -> Option<PeerLin
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod tests {
-    use diagnosis::model::LinkResult;
+    use model::LinkResult;
 
     use super::*;
 

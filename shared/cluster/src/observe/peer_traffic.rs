@@ -7,9 +7,9 @@
 
 use std::time::{Duration, Instant};
 
-use diagnosis::model::{MemberId, MemberObservation, MetricSample};
 use futures_util::future::join_all;
 use jiff::Timestamp;
+use model::{MemberId, MemberObservation, MetricSample};
 
 use super::http_listener::{HttpListeners, is_sample_of_member};
 

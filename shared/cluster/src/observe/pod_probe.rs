@@ -2,8 +2,8 @@
 
 //! Probes a member without a client certificate: with its pod's etcdctl, and a port-forward for the metrics.
 
-use diagnosis::model::{Metrics, Probe};
 use etcd_api::{Endpoint, HttpConnection};
+use model::{Metrics, Probe};
 
 use super::http_listener::is_sample_of_member;
 use super::probe::metrics_probe;

@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use base::error::ShownError;
-use diagnosis::model::{
-    Alarm, HashKv, HttpHealth, ListedMember, MetricSample, Metrics, Probe, ProbeError,
-    ProbeErrorKind, ReadProbe, ResponseHeader, Status, TlsObservation, Via,
-};
 use etcd_api::{
     Dialer, Endpoint, EtcdClient, EtcdError, HttpConnection, HttpPage, TlsProbe, Trust,
     parse_metrics,
 };
 use jiff::Timestamp;
+use model::{
+    Alarm, HashKv, HttpHealth, ListedMember, MetricSample, Metrics, Probe, ProbeError,
+    ProbeErrorKind, ReadProbe, ResponseHeader, Status, TlsObservation, Via,
+};
 use net::TlsMaterial;
 use rustls::client::danger::ServerCertVerifier;
 use tokio::sync::oneshot;

@@ -4,8 +4,8 @@
 
 use std::cell::OnceCell;
 
-use diagnosis::model::{ListedMember, MemberId, NodeObservation, ProcessObservation, ProcessState};
 use etcd_api::{Endpoint, is_loopback_or_wildcard};
+use model::{ListedMember, MemberId, NodeObservation, ProcessObservation, ProcessState};
 
 pub struct MemberToMatch<'a> {
     pub member: &'a ListedMember,
@@ -156,8 +156,8 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use diagnosis::model::{EtcdConfig, LogTail, Probe};
     use diagnosis::testing as build;
+    use model::{EtcdConfig, LogTail, Probe};
 
     /// Returns a list in which two members have the same name, which etcd permits.
     fn list_with_duplicate_name() -> Vec<ListedMember> {

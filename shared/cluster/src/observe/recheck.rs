@@ -4,9 +4,9 @@
 
 use std::collections::BTreeSet;
 
-use diagnosis::model::ProbeErrorKind;
 use diagnosis::view::format_member_list;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use model::ProbeErrorKind;
 
 use super::probe::timed;
 use super::reference_list::ReferenceList;
@@ -146,10 +146,8 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use diagnosis::model::{
-        ClusterId, ListedMember, MemberId, Probe, ReadProbe, ResponseHeader, Status,
-    };
     use etcd_api::Endpoint;
+    use model::{ClusterId, ListedMember, MemberId, Probe, ReadProbe, ResponseHeader, Status};
 
     fn list() -> ReferenceList {
         ReferenceList {

@@ -5,11 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use diagnosis::model::{
-    AccessReport, ClusterId, ListSource, ListedMember, ProcessObservation, ProcessState,
-};
-use diagnosis::recovery::supersedes;
 use diagnosis::rules::{bootstrap_ids, parse_initial_cluster};
+use model::{AccessReport, ClusterId, ListSource, ListedMember, ProcessObservation, ProcessState};
+use recovery::supersedes;
 
 use super::EndpointProbes;
 use super::process_match::logged_identity;
@@ -268,8 +266,8 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use diagnosis::model::{EtcdConfig, LogTail, MemberId, Probe, ReadProbe, ResponseHeader};
     use etcd_api::Endpoint;
+    use model::{EtcdConfig, LogTail, MemberId, Probe, ReadProbe, ResponseHeader};
 
     fn entry(id: u64) -> ListedMember {
         ListedMember {

@@ -5,9 +5,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use diagnosis::model::{MemberId, MetricSample};
 use etcetera::BaseStrategy as _;
 use jiff::SignedDuration;
+use model::{MemberId, MetricSample};
 
 /// A rate over a shorter interval is noisy, and one over a longer interval is out of date.
 const MIN_AGE: SignedDuration = SignedDuration::from_secs(5);

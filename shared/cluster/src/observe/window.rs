@@ -6,15 +6,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use diagnosis::model::{
-    Measurement, MemberObservation, Observation, Probe, ProbeErrorKind, ReadTimes,
-};
 use diagnosis::rules::measurement_triggers;
 use diagnosis::view::ClusterView;
 use etcd_api::EtcdClient;
 use futures_util::future::join_all;
 use jiff::Timestamp;
 use machine::Machine;
+use model::{Measurement, MemberObservation, Observation, Probe, ProbeErrorKind, ReadTimes};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::http_listener::HttpListeners;

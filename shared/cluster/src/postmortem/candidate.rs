@@ -2,10 +2,9 @@
 
 //! Selects the crashed members whose data files are worth checking.
 
-use diagnosis::model::{
-    Assessment, Finding, MemberId, MemberObservation, ProcessObservation, ProcessState, Subject,
-};
+use diagnosis::report::{Assessment, Finding, Subject};
 use etcd_logs::{Severity, catalogue};
+use model::{MemberId, MemberObservation, ProcessObservation, ProcessState};
 
 /// A crashed member whose files may explain a finding.
 #[derive(Clone, Debug)]

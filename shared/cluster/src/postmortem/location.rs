@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use db_report::{parse_wal_identity, wal_identity};
-use diagnosis::model::{ProcessKind, ProcessObservation};
 use docker_client::{Engine, EngineOptions, Environment, resolve};
 use machine::Machine;
+use model::{ProcessKind, ProcessObservation};
 use serde_json::Value;
 
 use super::candidate::Candidate;

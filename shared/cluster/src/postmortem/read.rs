@@ -10,7 +10,7 @@ use std::time::Duration;
 use db_report::{
     CheckOptions, FileSource, InspectOptions, WalReport, check_source, compare_with_log, inspect,
 };
-use diagnosis::model::{Assessment, Evidence};
+use diagnosis::report::{Assessment, Evidence};
 use futures_util::future::join_all;
 use machine::Machine;
 use tokio::sync::oneshot;

@@ -5,13 +5,13 @@
 use std::fs;
 use std::path::Path;
 
-use diagnosis::model::{
-    AccessReport, Assessment, EtcdConfig, ListSource, ListedMember, LogTail, MemberId,
-    MemberObservation, OBSERVATION_SCHEMA, Observation, Probe, ProcessKind, ProcessObservation,
-    ProcessState, Via,
-};
+use diagnosis::report::Assessment;
 use diagnosis::rules::assess;
 use jiff::Timestamp;
+use model::{
+    AccessReport, EtcdConfig, ListSource, ListedMember, LogTail, MemberId, MemberObservation,
+    OBSERVATION_SCHEMA, Observation, Probe, ProcessKind, ProcessObservation, ProcessState, Via,
+};
 
 use super::{PostmortemOptions, add_evidence};
 

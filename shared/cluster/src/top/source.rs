@@ -6,11 +6,11 @@ use std::cell::RefCell;
 use std::time::{Duration, Instant};
 
 use base::error::{Kind, ShownError};
-use diagnosis::model::{AlarmKind, Observation, Via};
 use diagnosis::view::ClusterView;
 use etcd_api::{Endpoint, EtcdClient};
 use futures_util::future::{LocalBoxFuture, try_join};
 use kubernetes::{KubeLogin, metrics_page};
+use model::{AlarmKind, Observation, Via};
 use usage::{Report, Source, Tally};
 
 use super::member::MemberReader;

@@ -4,14 +4,14 @@
 //! the settings of the old one, so it would fail in the same way.
 
 use etcd_logs::{MemberState, Origin, Severity};
+use model::url::host;
+use model::{CertificateRole, Distribution, ProbeErrorKind, ProcessObservation, ProcessState, Via};
+use planner::{Refusal, RefusalId};
 
 use super::{Candidate, Check};
-use crate::model::{
-    CertificateRole, Distribution, MemberHealth, ProbeErrorKind, ProcessObservation, ProcessState,
-    Refusal, RefusalId, Via,
-};
+use crate::report::MemberHealth;
 use crate::view::log_reading::signature;
-use crate::view::{ClusterView, MemberView, host};
+use crate::view::{ClusterView, MemberView};
 
 pub(super) const CHECKS: &[Check] = &[check_cause];
 

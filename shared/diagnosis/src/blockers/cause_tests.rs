@@ -3,12 +3,13 @@
 //! Which causes block a replacement. The logs were recorded from real etcd.
 
 use etcd_logs::Origin;
+use model::{
+    MemberObservation, Observation, PodFacts, Probe, ProbeErrorKind, ProcessKind,
+    ProcessObservation, ProcessState, Via,
+};
+use planner::{Refusal, RefusalId};
 
 use super::{Candidate, would_fail};
-use crate::model::{
-    MemberObservation, Observation, PodFacts, Probe, ProbeErrorKind, ProcessKind,
-    ProcessObservation, ProcessState, Refusal, RefusalId, Via,
-};
 use crate::testing::{
     cluster, crash_loop, fail_all_probes, findings, isolate, member_mut, nodes, now, set_log,
 };

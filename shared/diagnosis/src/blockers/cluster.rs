@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 
 use base::shell::quote;
+use model::releases::{PANICS_AFTER_LEARNER_REMOVAL, PANICS_AFTER_REMOVAL};
+use model::{Alarm, AlarmKind, ListedMember, MemberId, ProcessKind};
+use planner::{Refusal, RefusalId};
 
 use super::{Candidate, Check};
-use crate::model::{Alarm, AlarmKind, ListedMember, MemberId, ProcessKind, Refusal, RefusalId};
-use crate::releases::{PANICS_AFTER_LEARNER_REMOVAL, PANICS_AFTER_REMOVAL};
 use crate::view::{MemberView, cluster_id, format_member_list, group_labels_by, labels};
 
 pub(super) const CHECKS: &[Check] = &[

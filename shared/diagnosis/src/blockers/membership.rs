@@ -5,13 +5,12 @@
 //! proposed change, and its *target* is the member to replace or remove.
 
 use base::shell::join;
+use model::{ClusterApiMachine, Distribution, ProcessKind};
+use planner::{Refusal, RefusalId, Remedy};
 
 use super::Candidate;
-use crate::distributions::{RemovalContext, RepairContext};
-use crate::model::{
-    ClusterApiMachine, Distribution, Observation, ProcessKind, Refusal, RefusalId, Remedy,
-};
-use crate::view::{MemberView, host};
+use crate::distributions::{HasProcedures as _, RemovalContext, RepairContext};
+use crate::view::MemberView;
 
 /// The directory that Cluster API's bootstrap creates on a node.
 pub const CLUSTER_API_DIRECTORY: &str = "/run/cluster-api";
@@ -20,19 +19,6 @@ pub const CLUSTER_API_DIRECTORY: &str = "/run/cluster-api";
 pub const CLUSTER_API_WARNING: &str = "Cluster API manages these machines, and may delete one whose \
     member is down. Set `spec.paused: true` on the Cluster object in the management cluster first, \
     and unset it afterwards.";
-
-impl Observation {
-    /// Whether Cluster API manages a member's machine. It does not manage an external etcd.
-    pub fn has_cluster_api(&self) -> bool {
-        let urls = self.listed().flat_map(|(entry, _)| &entry.peer_urls);
-        let hosts: Vec<_> = urls.filter_map(|url| host(url)).collect();
-        let nodes = self.kubernetes.iter().flat_map(|it| &it.nodes);
-        let managed = nodes.filter(|node| node.machine.is_some());
-        managed
-            .flat_map(|node| node.addresses.iter().chain([&node.name]))
-            .any(|address| hosts.contains(&address.as_str()))
-    }
-}
 
 /// The refusal to remove a member whose `machine` Cluster API manages.
 pub fn cluster_api_refusal(machine: Option<&ClusterApiMachine>) -> Refusal {
@@ -51,7 +37,7 @@ pub fn cluster_api_refusal(machine: Option<&ClusterApiMachine>) -> Refusal {
 
 /// Appends a warning to the last step if any step contains an untested command.
 fn with_caveat(mut steps: Vec<String>) -> Vec<String> {
-    let line = crate::evidence::caveat(&steps.join("\n"), []);
+    let line = planner::evidence::caveat(&steps.join("\n"), []);
     if let Some(last) = steps.last_mut() {
         last.extend(line);
     }
@@ -140,7 +126,7 @@ impl Candidate<'_> {
         let commands = self.view.commands();
         let command = commands.with_access_flags("kubectl etcd-replace node NEW_NAME");
         match self.view.observation.access.via {
-            crate::model::Via::Docker => format!("{command} --docker-host URL"),
+            model::Via::Docker => format!("{command} --docker-host URL"),
             // The new machine is reached over ssh, so drop the current access method.
             via => format!(
                 "{} --ssh NEW_ADDRESS",

@@ -24,10 +24,11 @@ pub use cause::would_fail;
 pub use membership::{CLUSTER_API_DIRECTORY, CLUSTER_API_WARNING, cluster_api_refusal};
 pub use removal::MachineAccess;
 
-use crate::model::{
-    ListedMember, MemberHealth, MemberId, ProbeErrorKind, ProcessState, Refusal, Version,
-};
-use crate::releases::UNSAFE_LEARNERS;
+use model::releases::UNSAFE_LEARNERS;
+use model::{ListedMember, MemberId, ProbeErrorKind, ProcessState, Version};
+use planner::Refusal;
+
+use crate::report::MemberHealth;
 use crate::view::{ClusterView, HashComparison, MemberView, Target};
 
 /// A proposed replacement, removal or promotion of one member. An *entry* is an item of etcd's member list.
@@ -199,7 +200,7 @@ impl<'a> Candidate<'a> {
             !self.will_add_member() && self.entry().is_some_and(|entry| entry.is_learner);
         let is_risk_accepted = self.unsafe_learner && self.other_voters().count() == 1;
         let distribution = self.view.observation.distribution();
-        distribution.is_some_and(crate::model::Distribution::joins_automatically)
+        distribution.is_some_and(model::Distribution::joins_automatically)
             || (is_safe && !self.no_learner)
             || is_already_learner
             || is_risk_accepted

@@ -5,9 +5,9 @@
 //! Promoting a healthy learner cannot lose the quorum: it adds one vote, and at most one more is needed.
 
 use base::shell::quote;
+use planner::{Refusal, RefusalId};
 
 use super::{Candidate, cluster, quorum};
-use crate::model::{Refusal, RefusalId};
 use crate::view::learners::has_caught_up;
 use crate::view::{ClusterView, MemberView, Target};
 

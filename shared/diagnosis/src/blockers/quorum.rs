@@ -7,13 +7,12 @@
 //! ids in the member list. A quorum *holds* if a read proved it, and is *lost* only if that is certain.
 
 use base::shell::quote;
+use model::releases::{ADD_NEEDS_ALL_VOTERS, UNSAFE_LEARNERS};
+use model::{ListedMember, ProbeErrorKind, ProcessState, Version, Via, quorum_size};
+use planner::{Refusal, RefusalId, Remedy};
 
 use super::{Candidate, Check};
-use crate::model::{
-    ListedMember, ProbeErrorKind, ProcessState, Refusal, RefusalId, Remedy, Version, Via,
-};
-use crate::releases::{ADD_NEEDS_ALL_VOTERS, UNSAFE_LEARNERS};
-use crate::view::{ClusterView, MemberView, labels, quorum_size};
+use crate::view::{ClusterView, MemberView, labels};
 
 pub(super) const CHECKS: &[Check] = &[
     no_quorum_refusal,

@@ -2,8 +2,10 @@
 
 //! Tests which voter may be replaced after data was deleted or moved while etcd was running.
 
+use model::{HostFacts, Observation};
+use planner::RefusalId::QuorumWouldBeLost;
+
 use super::Candidate;
-use crate::model::{HostFacts, Observation, RefusalId::QuorumWouldBeLost};
 use crate::testing::{cluster, id, member_mut};
 use crate::view::{ClusterView, Target};
 

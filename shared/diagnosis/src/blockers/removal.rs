@@ -4,11 +4,12 @@
 //! only if none applies. A `Candidate` is the proposed removal, and its *target* is the member to remove.
 
 use base::shell::quote;
+use model::{ProcessState, quorum_size};
+use planner::{Refusal, RefusalId};
 
 use super::{Candidate, cluster, quorum, target};
-use crate::model::{ProcessState, Refusal, RefusalId};
 use crate::view::learners::is_stalled_learner;
-use crate::view::{ClusterView, MemberView, Target, labels, quorum_size};
+use crate::view::{ClusterView, MemberView, Target, labels};
 
 /// What is known about the machine of a member that is to be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,11 +2,13 @@
 
 //! Tests when the removal of a member is refused, and which advice is given.
 
-use super::{Candidate, MachineAccess};
-use crate::model::{
+use model::{
     ClusterApiMachine, Distribution, KubernetesObservation, NodeObservation, Observation, Probe,
-    ProbeErrorKind, Refusal, RefusalId, Remedy, Via,
+    ProbeErrorKind, Via,
 };
+use planner::{Refusal, RefusalId, Remedy};
+
+use super::{Candidate, MachineAccess};
 use crate::testing::{cluster, fail_all_probes, findings, id, isolate, listed, member_mut};
 use crate::view::{ClusterView, Target};
 

@@ -4,9 +4,10 @@
 //! *target*. `view.responder` tells which cluster, if any, answers at the target's client URL.
 
 use base::shell::quote;
+use model::{ProbeErrorKind, ProcessState};
+use planner::{Refusal, RefusalId};
 
 use super::{Candidate, Check};
-use crate::model::{ProbeErrorKind, ProcessState, Refusal, RefusalId};
 use crate::view::{MemberView, Responder};
 
 pub(super) const CHECKS: &[Check] = &[

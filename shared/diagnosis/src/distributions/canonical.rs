@@ -3,10 +3,11 @@
 //! The manual steps printed for Canonical Kubernetes, which runs etcd as a service of the `k8s` snap.
 
 use base::shell::{join, quote};
+use model::ListedMember;
+use planner::Remedy;
+use planner::script::chain;
 
 use super::{MemberProcedures, Procedures, RepairContext};
-use crate::model::{ListedMember, Remedy};
-use crate::script::chain;
 
 pub(super) struct Canonical;
 

@@ -3,10 +3,10 @@
 //! The manual steps printed for k0s, whose controller runs etcd and manages the member list.
 
 use base::shell::quote;
+use planner::Remedy;
+use planner::script::{bash, chain};
 
 use super::{MemberProcedures, Procedures, RepairContext};
-use crate::model::Remedy;
-use crate::script::{bash, chain};
 
 pub(super) struct K0s;
 

@@ -2,8 +2,9 @@
 
 //! The manual steps printed for kops, whose etcd-manager runs etcd and manages the member list.
 
+use planner::Remedy;
+
 use super::{MemberProcedures, Procedures, RepairContext};
-use crate::model::Remedy;
 
 pub(super) struct Kops;
 

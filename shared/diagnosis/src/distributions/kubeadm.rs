@@ -3,13 +3,15 @@
 //! The manual steps that are printed for kubeadm, which runs etcd and the control plane as static pods.
 
 use base::shell::{join, quote};
+use model::url::{bracket_ipv6, host};
+use model::{ACTIVE_MANIFEST, CertificateRole, STOPPED_MANIFEST};
+use planner::Remedy;
+use planner::script::step;
 
 use super::{Procedures, RemovalContext};
-use crate::model::{CertificateRole, Remedy};
+use crate::procedures::static_pod::move_manifest_away;
 use crate::procedures::{DueCertificates, NEW_KUBECONFIG_NOTE, includes_ca};
-use crate::recovery::{ACTIVE_MANIFEST, STOPPED_MANIFEST, move_manifest_away};
-use crate::script::{bracket_ipv6, step};
-use crate::view::{ClusterView, MemberView, host};
+use crate::view::{ClusterView, MemberView};
 
 const DIRECTORY: &str = "/etc/kubernetes";
 const CONTROLLERS: &str = "kube-controller-manager|kube-scheduler";

@@ -3,11 +3,11 @@
 //! The manual steps printed for kubespray, which installs etcd with Ansible.
 
 use base::shell::quote;
+use planner::Remedy;
+use planner::script::step;
 
 use super::{Procedures, RemovalContext};
-use crate::model::Remedy;
 use crate::procedures::{DueCertificates, includes_ca};
-use crate::script::step;
 use crate::view::ClusterView;
 
 /// Ansible succeeds without an inventory, so the shell checks that the variable is set.

@@ -17,6 +17,6 @@ mod rke1;
 mod situation;
 mod talos;
 
-pub use procedures::{MemberProcedures, Procedures};
+pub use procedures::{HasProcedures, MemberProcedures, Procedures};
 pub use restore::restore_snapshot;
 pub use situation::{MemberLocation, RemovalContext, RepairContext};

@@ -3,10 +3,10 @@
 //! The manual steps printed for OpenShift, whose etcd operator manages the members.
 
 use base::shell::quote;
+use planner::Remedy;
+use planner::script::chain;
 
 use super::{MemberProcedures, Procedures, RepairContext};
-use crate::model::Remedy;
-use crate::script::chain;
 
 pub(super) struct OpenShift;
 

@@ -2,8 +2,9 @@
 
 //! The manual steps printed for etcd pods that an operator or a StatefulSet manages.
 
+use planner::Remedy;
+
 use super::{MemberProcedures, Procedures, RepairContext};
-use crate::model::Remedy;
 
 pub(super) struct Operator;
 

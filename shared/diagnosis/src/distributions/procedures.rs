@@ -3,14 +3,15 @@
 //! The traits through which each distribution provides its manual procedures.
 
 use base::shell::{join, quote};
+use model::{Distribution, Observation};
+use planner::Remedy;
+use planner::script::step;
 
 use super::{
     RemovalContext, RepairContext, canonical, etcdadm, k0s, kops, kubeadm, kubespray, openshift,
     operator, rancher, rke1, talos,
 };
-use crate::model::{Distribution, Observation, Remedy};
 use crate::procedures::DueCertificates;
-use crate::script::step;
 use crate::view::{AddressChange, ClusterView, MemberView};
 
 /// The instructions that differ between distributions. The defaults apply to etcd that was installed by hand.
@@ -149,8 +150,13 @@ struct ManualInstallation;
 
 impl Procedures for ManualInstallation {}
 
-impl Distribution {
-    pub fn procedures(self) -> &'static dyn Procedures {
+/// Selects the procedures of a distribution, or of the one that was observed.
+pub trait HasProcedures {
+    fn procedures(&self) -> &'static dyn Procedures;
+}
+
+impl HasProcedures for Distribution {
+    fn procedures(&self) -> &'static dyn Procedures {
         match self {
             Self::Canonical => &canonical::Canonical,
             Self::Etcdadm => &etcdadm::Etcdadm,
@@ -168,9 +174,9 @@ impl Distribution {
     }
 }
 
-impl Observation {
-    pub fn procedures(&self) -> &'static dyn Procedures {
+impl HasProcedures for Observation {
+    fn procedures(&self) -> &'static dyn Procedures {
         self.distribution()
-            .map_or(&ManualInstallation, Distribution::procedures)
+            .map_or(&ManualInstallation, |it| it.procedures())
     }
 }

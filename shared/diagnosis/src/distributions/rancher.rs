@@ -5,12 +5,11 @@
 pub mod reset;
 
 use base::shell::quote;
+use model::url::bracket_ipv6;
+use planner::Remedy;
 
 use super::{Procedures, RemovalContext};
-
-use crate::model::Remedy;
 use crate::procedures::{DueCertificates, NEW_KUBECONFIG_NOTE, includes_ca};
-use crate::script::bracket_ipv6;
 use crate::view::ClusterView;
 
 pub(super) struct Rancher {
@@ -102,7 +101,7 @@ impl Procedures for Rancher {
             commands.extend(due.first().map(|it| systemctl("start", it)));
         }
         let first = due.first().map(|(member, _)| *member);
-        let address = first.and_then(|first| crate::view::host(first.endpoint()));
+        let address = first.and_then(|first| model::url::host(first.endpoint()));
         // The server's kubeconfig points at 127.0.0.1, so the copy gets the server's address instead.
         let address = bracket_ipv6(address.unwrap_or("127.0.0.1"));
         let substitution = quote(&format!("s/127.0.0.1/{address}/"));

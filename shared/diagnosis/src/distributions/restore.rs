@@ -4,24 +4,11 @@
 //! cluster, so the distribution is inferred from the data directory's path.
 
 use base::shell::quote;
+use model::Distribution;
+use planner::Remedy;
+use planner::evidence::caveat;
 
 use super::rancher::reset::restore_steps;
-use crate::evidence::caveat;
-use crate::model::{Distribution, Remedy};
-
-impl Distribution {
-    /// Recognizes the default data directories that only one distribution uses.
-    pub fn from_data_directory(path: &str) -> Option<Self> {
-        let known = [
-            ("/k3s/server/db", Self::K3s),
-            ("/rke2/server/db", Self::Rke2),
-            ("/k0s/etcd", Self::K0s),
-        ];
-        known
-            .into_iter()
-            .find_map(|(part, owner)| path.contains(part).then_some(owner))
-    }
-}
 
 /// Returns the restore steps. `path` must be absolute, because RKE2 and k3s change directory.
 pub fn restore_snapshot(distribution: Option<Distribution>, path: &str) -> Remedy {

@@ -2,10 +2,11 @@
 
 //! The manual steps printed for RKE1, which runs etcd in Docker and reconciles the nodes with cluster.yml.
 
+use planner::Remedy;
+use planner::script::{chain, step};
+
 use super::{Procedures, RemovalContext};
-use crate::model::Remedy;
 use crate::procedures::{DueCertificates, includes_ca};
-use crate::script::{chain, step};
 use crate::view::{AddressChange, ClusterView, MemberView, labels};
 
 pub(super) struct Rke1;

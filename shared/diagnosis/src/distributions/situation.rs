@@ -4,11 +4,13 @@
 //! member that is still in the member list, and a `RemovalContext` one that has been removed.
 
 use base::shell::quote;
+use model::url::{bracket_ipv6, host};
+use model::{ListedMember, MemberObservation};
+use planner::script::step;
 
 use crate::commands::Commands;
-use crate::model::{ListedMember, MemberObservation};
-use crate::script::{bracket_ipv6, step};
-use crate::view::{ClusterView, MemberView, Target, host};
+use crate::distributions::HasProcedures as _;
+use crate::view::{ClusterView, MemberView, Target};
 
 /// A member and the machine that runs it.
 pub struct MemberLocation<'a> {

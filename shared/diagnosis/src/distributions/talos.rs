@@ -3,10 +3,10 @@
 //! The manual steps printed for Talos, whose nodes are reached only through its API.
 
 use base::shell::quote;
+use planner::Remedy;
+use planner::script::chain;
 
 use super::{MemberLocation, MemberProcedures, Procedures, RepairContext};
-use crate::model::Remedy;
-use crate::script::chain;
 
 pub(super) struct Talos;
 

@@ -5,10 +5,13 @@
 //! settings (`has_old_settings`). `moves` pairs each affected member with its old and new address.
 
 use base::shell::quote;
+use model::url::{host, is_loopback};
+use model::{CertificateRole, Distribution, ProcessKind, ProcessState, Via};
+use planner::Remedy;
+use planner::script::chain_if_any;
 
-use crate::model::{CertificateRole, Distribution, ProcessKind, ProcessState, Remedy, Via};
-use crate::script::chain_if_any;
-use crate::view::{AddressChange, ClusterView, MemberView, host, is_loopback};
+use crate::distributions::HasProcedures as _;
+use crate::view::{AddressChange, ClusterView, MemberView};
 
 impl<'a> ClusterView<'a> {
     /// Returns one remedy for all moved members, because the steps depend on each other. It prefers the

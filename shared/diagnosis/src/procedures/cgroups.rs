@@ -2,7 +2,8 @@
 
 //! Builds the script that the health check prints if containerd's cgroup driver differs from the kubelet's.
 
-use crate::model::CgroupDriver;
+use model::CgroupDriver;
+
 use crate::view::{ClusterView, MemberView};
 
 /// A sed address that matches the header of runc's options, in the configuration of containerd 1 and 2.

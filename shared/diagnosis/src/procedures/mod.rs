@@ -8,5 +8,6 @@ mod renewal;
 mod restart;
 mod shell;
 mod signing;
+pub mod static_pod;
 
 pub(crate) use renewal::{DueCertificates, NEW_KUBECONFIG_NOTE, includes_ca};

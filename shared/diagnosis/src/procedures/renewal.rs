@@ -5,11 +5,11 @@
 use std::collections::BTreeSet;
 
 use base::shell::quote;
+use model::{CertificateFile, CertificateRole, Distribution, MemberObservation, ProcessState, Via};
+use planner::Remedy;
+use planner::script::{chain, chain_if_any};
 
-use crate::model::{
-    CertificateFile, CertificateRole, Distribution, MemberObservation, ProcessState, Remedy, Via,
-};
-use crate::script::{chain, chain_if_any};
+use crate::distributions::HasProcedures as _;
 use crate::view::{ClusterView, MemberView, group_labels_by, labels};
 
 /// The file in the working directory that receives the new kubeconfig.

@@ -3,8 +3,9 @@
 //! Decides whether a printed procedure may restart members, and builds the restart of a systemd service.
 
 use base::shell::quote;
+use model::Distribution;
+use planner::Remedy;
 
-use crate::model::{Distribution, Remedy};
 use crate::view::{ClusterView, MemberView, labels};
 
 impl ClusterView<'_> {

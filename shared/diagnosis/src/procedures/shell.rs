@@ -3,8 +3,8 @@
 //! Building blocks for the repair scripts that are printed for the user to run on a member's machine.
 
 use base::shell::quote;
+use planner::script::bash;
 
-use crate::script::bash;
 use crate::view::{ClusterView, MemberView};
 
 impl ClusterView<'_> {

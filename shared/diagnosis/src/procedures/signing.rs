@@ -10,10 +10,11 @@
 use std::net::IpAddr;
 
 use base::shell::quote;
+use model::url::hosts;
+use model::{CertificateFile, CertificateRole, SigningFiles};
+use planner::script::{chain, chain_if_any};
 
-use crate::model::{CertificateFile, CertificateRole, SigningFiles};
-use crate::script::{chain, chain_if_any};
-use crate::view::{ClusterView, MemberView, hosts};
+use crate::view::{ClusterView, MemberView};
 
 const DAY_SECONDS: i64 = 86_400;
 /// The hint that the command prints if signing fails. The CA's key may be the cause, because the health check

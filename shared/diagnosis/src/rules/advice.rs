@@ -4,12 +4,11 @@
 //! the advice explains the reason (a *blocker*) instead. A member is `listed` if it is in the member list.
 
 use base::shell::quote;
+use model::{Distribution, ProbeErrorKind, ProcessState, Version, Via};
+use planner::{Choice, Refusal, RefusalId, Remedy};
 
 use crate::blockers::Candidate;
-use crate::model::{
-    Choice, Distribution, Finding, ProbeErrorKind, ProcessState, Refusal, RefusalId, Remedy,
-    Version, Via,
-};
+use crate::report::Finding;
 use crate::view::{ClusterView, MemberView, Target, labels, process_state};
 
 /// From this Kubernetes release on, kubeadm points a control-plane kubelet at its own node's API

@@ -2,15 +2,17 @@
 
 //! Runs all rules on an observation, and assembles the health report.
 
-use crate::model::{
-    Assessment, Finding, MemberAssessment, MemberObservation, Observation, REPORT_SCHEMA, Remedy,
-    Severity, Subject, Verdict,
-};
+use model::{MemberObservation, Observation};
+use planner::Remedy;
 
 use super::merge::merge_by_cause;
 use super::skipped::skipped_checks;
 use super::summary::summary;
 use super::{ClusterView, FAMILIES, member_health, outage};
+use crate::distributions::HasProcedures as _;
+use crate::report::{
+    Assessment, Finding, MemberAssessment, REPORT_SCHEMA, Severity, Subject, Verdict,
+};
 
 pub fn assess(observation: Observation) -> Assessment {
     let view = ClusterView::new(&observation);
@@ -113,10 +115,10 @@ fn defer_to_recovery(remedy: &mut Remedy, view: &ClusterView<'_>) {
 
 fn add_caveats(remedy: &mut Remedy, observation: &Observation) {
     #[cfg(test)]
-    crate::evidence::tests::assert_known(&remedy.text, remedy.all_commands());
+    super::tests::evidence::assert_known(&remedy.text, remedy.all_commands());
     if remedy.all_commands().any(|it| it.contains("etcdctl ")) {
         remedy.text.extend(observation.procedures().etcdctl_note());
     }
-    let untested_warning = crate::evidence::caveat(&remedy.text, remedy.all_commands());
+    let untested_warning = planner::evidence::caveat(&remedy.text, remedy.all_commands());
     remedy.text.extend(untested_warning);
 }

@@ -3,7 +3,9 @@
 //! Groups the findings that report the same problem on several members, so that it is shown once. The JSON
 //! report keeps a finding for each member, because scripts select findings by their subject.
 
-use crate::model::{Choice, Finding, Subject};
+use planner::Choice;
+
+use crate::report::{Finding, Subject};
 
 /// Findings that differ only in their member and its details.
 pub struct Group<'a>(Vec<&'a Finding>);

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::{MetricSample, Metrics};
+use model::{MetricSample, Metrics};
 
 /// The period that a rate or a quantile covers.
 #[derive(Clone, Copy, Debug, PartialEq)]

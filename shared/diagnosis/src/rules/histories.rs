@@ -5,10 +5,11 @@
 
 use base::human::pluralize;
 use base::shell::quote;
+use planner::{Choice, Remedy};
 
 use super::family::{addresses, consistency, identity};
 use super::outage::{SEPARATE_RESTORE_SYMPTOMS, hide_symptoms};
-use crate::model::{Choice, Finding, Remedy, Severity, Subject};
+use crate::report::{Finding, Severity, Subject};
 use crate::view::{ClusterView, History, MemberView};
 
 /// The findings that show different histories, the most specific first.

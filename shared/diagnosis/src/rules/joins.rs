@@ -5,8 +5,10 @@
 //! member list (*unlisted*), and for a cluster with too few voters.
 
 use base::shell::quote;
+use model::{ProcessState, Via};
+use planner::Choice;
 
-use crate::model::{Choice, Finding, ProcessState, Via};
+use crate::report::Finding;
 use crate::view::{ClusterView, InitialPeers, MemberView, bootstrap_ids, parse_initial_cluster};
 
 /// The ids of the log messages about wrong `--initial-*` settings. etcd logs them only if it has no raft log.

@@ -6,10 +6,10 @@
 
 use base::human::human_bytes;
 use etcd_logs::Finding as LogFinding;
+use model::{Metrics, NodeLoad, ReadTimes};
 
 use super::histogram::{Timing, Window, counter_increase, timing, window};
 use super::{ClusterView, MemberView};
-use crate::model::{Metrics, NodeLoad, ReadTimes};
 
 pub(super) const FSYNC_METRIC: &str = "etcd_disk_wal_fsync_duration_seconds";
 pub(super) const COMMIT_METRIC: &str = "etcd_disk_backend_commit_duration_seconds";

@@ -4,6 +4,8 @@
 //! timed reads and of samples of the metrics and nodes. A measurement delays the report, so it is made only
 //! if there is a *sign*: something that suggests slowness or growth, but is too weak to be a finding.
 
+use model::{MemberId, Metrics, ProbeErrorKind, ProcessState, Via};
+
 use super::family::growth::may_be_growing;
 use super::family::{consistency, disk, learners, links, load, quorum_loss};
 use super::histogram::{Window, counter_increase, p99, timing, window};
@@ -13,7 +15,7 @@ use super::latency::{
 };
 use super::merge::merge_by_cause;
 use super::{ClusterView, MemberView, rank};
-use crate::model::{Finding, MemberId, Metrics, ProbeErrorKind, ProcessState, Severity, Via};
+use crate::report::{Finding, Severity};
 use crate::view::process_state;
 
 const SLOW_SIGNATURES: &[&str] = &[

@@ -6,15 +6,14 @@
 
 use std::cmp::Reverse;
 
-use crate::model::{Finding, Subject};
-use crate::view::log_reading::MEMBER_REMOVED;
-
 use super::family::{
     alarms, consistency, disk, expiry, health_pages, kubernetes, learners, leftovers, load,
     membership, quorum_loss, reachability, space,
 };
 use super::peer_log_evidence::attach_complaints;
 use super::{ClusterView, outage, rank};
+use crate::report::{Finding, Subject};
+use crate::view::log_reading::MEMBER_REMOVED;
 
 /// Limits the evidence of one finding, to keep the report readable.
 const MAX_EVIDENCE: usize = 8;

@@ -34,9 +34,10 @@ pub(crate) use family::space::{
 pub use grouping::{Group, grouped};
 pub use rule::{Rule, rank};
 
-pub use crate::commands::{Commands, kubectl_with};
-use crate::model::Finding;
+pub use crate::commands::Commands;
+use crate::report::Finding;
 use crate::view::{ClusterView, MemberView};
+
 pub use crate::view::{bootstrap_ids, member_health, parse_initial_cluster};
 
 /// A group of related rules and the function that checks them.

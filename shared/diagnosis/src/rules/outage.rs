@@ -3,12 +3,14 @@
 //! Handles an outage whose cause is known, such as expired certificates on every member. `merge` calls this
 //! to hide the symptoms, such as the lost quorum, so that the report shows only the remedy for the cause.
 
+use model::ProcessState;
+
 use super::family::{
     access, addresses, certificates, expiry, identity, kubelet, kubernetes, membership, process,
     quorum_loss,
 };
 use super::{ClusterView, MemberView, rank};
-use crate::model::{Finding, ProcessState, Severity, Subject};
+use crate::report::{Finding, Severity, Subject};
 
 /// The rules whose own remedy also brings the quorum back, so that a lost quorum needs no separate remedy.
 const OUTAGE_CAUSES: &[&str] = &[

@@ -6,11 +6,12 @@
 
 use base::human::human_time;
 use etcd_logs::Finding as LogFinding;
+use model::Metrics;
 
 use super::histogram::{Window, window};
 use super::latency::{Latency, age_seconds};
 use super::{ClusterView, MemberView, Rule, rank};
-use crate::model::{Evidence, Finding, Metrics, Severity};
+use crate::report::{Evidence, Finding, Severity};
 
 pub(super) const SLOW_EARLIER: Rule = Rule {
     id: "slow-earlier",

@@ -6,7 +6,7 @@
 use etcd_logs::{Finding as LogFinding, RESTART_LOOP};
 
 use super::{ClusterView, MemberView, rank};
-use crate::model::{Evidence, Finding};
+use crate::report::{Evidence, Finding};
 use crate::view::log_reading::shows_no_own_fault;
 
 /// The most log lines of other members that one finding quotes. More would only repeat them.

@@ -5,14 +5,17 @@
 //! to its data directory. Both are added after the findings are merged. An *outage cause* is a fault whose
 //! own remedy also brings the quorum back, such as an expired certificate.
 
+use model::{Distribution, ProcessState, StorageFacts};
+use planner::script::chain;
+use planner::{Refusal, Remedy};
+
 use super::family::addresses::MOVED;
 use super::family::expiry::{CA_NOT_LOADED, EXPIRED};
 use super::family::quorum_loss::LOST;
 use super::family::storage::advise_ownership;
 use super::outage::is_outage_cause;
 use crate::blockers::would_fail;
-use crate::model::{Distribution, Finding, ProcessState, Refusal, Remedy, StorageFacts, Subject};
-use crate::script::chain;
+use crate::report::{Finding, Subject};
 use crate::view::{ClusterView, MemberView, labels, process_state};
 
 impl ClusterView<'_> {

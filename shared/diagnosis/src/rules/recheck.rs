@@ -6,11 +6,12 @@
 
 use std::time::Duration;
 
+use model::{MemberObservation, Metrics, Observation, Probe, ProbeErrorKind, ProcessState};
+
 use super::ClusterView;
 use super::histogram::{Window, window};
 use super::latency::{ELECTIONS_METRIC, Latency};
 use super::measurement_triggers::has_known_fault;
-use crate::model::{MemberObservation, Metrics, Observation, Probe, ProbeErrorKind, ProcessState};
 
 /// etcd's default and highest `--election-timeout`.
 const DEFAULT_ELECTION_MS: u64 = 1000;
@@ -123,8 +124,8 @@ fn was_interrupted(old: &MemberObservation, combined: &MemberObservation) -> boo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::EtcdConfig;
     use crate::testing::{cluster, crash_loop, fail_all_probes, member_mut};
+    use model::EtcdConfig;
 
     #[test]
     fn only_a_majority_that_has_just_started_gets_time_for_an_election() {

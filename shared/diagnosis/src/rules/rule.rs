@@ -5,7 +5,9 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use crate::model::{Choice, Evidence, Finding, FindingId, Remedy, Severity, Subject};
+use planner::{Choice, Remedy};
+
+use crate::report::{Evidence, Finding, FindingId, Severity, Subject};
 use crate::view::MemberView;
 
 /// The levels of [`Finding::rank`]. An offset, as in `CAUSE + 2`, orders the rules within a level.

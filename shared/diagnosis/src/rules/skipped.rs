@@ -3,9 +3,11 @@
 //! Lists the checks whose input is missing, so that a report without findings claims no more than
 //! was seen. A member that did not answer has a finding instead.
 
+use model::Probe;
+
 use super::family::space::is_quota_guessed;
 use super::{ClusterView, MemberView};
-use crate::model::{Probe, SkippedChecks};
+use crate::report::SkippedChecks;
 
 /// One entry for each reason and set of checks.
 pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
@@ -104,9 +106,9 @@ fn skip_reason<T>(probe: &Probe<T>, source: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::model::{Probe, ProbeErrorKind};
     use crate::rules::assess;
     use crate::testing::{cluster, fail_all_probes, member_mut};
+    use model::{Probe, ProbeErrorKind};
 
     #[test]
     fn missing_input_is_listed_for_the_members_that_answered() {

@@ -3,10 +3,13 @@
 //! Decides whether a member that is down may be started while the others have a quorum. It may have been
 //! wiped, restored or run with `--force-new-cluster`. Without a quorum, `recover --dry-run` decides instead.
 
+use model::{LogContent, ProcessState, StorageFacts};
+use planner::Remedy;
+
 use super::family::process::COPIED as DATA_OF_OTHER_MEMBER;
 use super::rank;
 use crate::blockers::would_fail;
-use crate::model::{Evidence, Finding, LogContent, ProcessState, Remedy, StorageFacts};
+use crate::report::{Evidence, Finding};
 use crate::view::{ClusterView, MemberView, labels, process_state};
 
 /// Why a member must not be started with the data that it has.

@@ -2,11 +2,10 @@
 
 //! Writes the one-sentence summary at the top of a health report.
 
-use crate::model::{Finding, Severity, Subject, Verdict};
-use crate::view::labels;
-
 use super::family::identity;
 use super::{ClusterView, grouped, outage};
+use crate::report::{Finding, Severity, Subject, Verdict};
+use crate::view::labels;
 
 /// `findings` must be sorted with the most important first.
 pub(super) fn summary(view: &ClusterView<'_>, verdict: Verdict, findings: &[Finding]) -> String {

@@ -2,8 +2,9 @@
 
 //! Adds saved etcdctl output to the `Roster`, which lists the members in the saved files with their states.
 
+use model::{Alarm, ListedMember, MemberId, Status};
+
 use super::roster::{Roster, SavedMember, SavedState};
-use crate::model::{Alarm, ListedMember, MemberId, Status};
 
 /// A placeholder for the leader's ID. In etcdctl's status table, a follower's row does not name the leader.
 pub const UNNAMED_LEADER: MemberId = MemberId(u64::MAX);

@@ -6,12 +6,14 @@ use std::collections::BTreeMap;
 
 use base::human::pluralize;
 use etcd_logs::{MemberLog, Platform};
+use model::{Alarm, ClusterId, MemberId};
+use planner::Remedy;
 use serde::Serialize;
 
 use super::answers::{Answer, EtcdctlOutput};
 use super::from_logs::member_name;
 use super::roster::{Roster, SavedMember, SavedState};
-use crate::model::{Alarm, ClusterId, Finding, MemberId, Remedy, Severity, Verdict};
+use crate::report::{Finding, Severity, Verdict};
 use crate::view::ClusterView;
 
 /// The state of the cluster at the end of the input.

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_logs::{Finding, MemberLog, MemberState, Wrapper};
 use jiff::{SignedDuration, Timestamp};
+use model::MemberId;
 
 use super::roster::{Roster, SavedMember, SavedState};
-use crate::model::MemberId;
 
 /// The timestamps of one event in different members' logs can differ by this much.
 const MAX_LOG_SKEW: SignedDuration = SignedDuration::from_secs(2);

@@ -6,13 +6,14 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
+use model::{
+    AccessReport, Alarm, ClusterId, ListSource, ListedMember, MemberId, MemberObservation,
+    OBSERVATION_SCHEMA, Observation, Probe, ProbeErrorKind, ReadProbe, ResponseHeader, Via,
+};
+use planner::Remedy;
 
 use super::roster::{Roster, SavedMember, SavedState};
-use crate::model::{
-    AccessReport, Alarm, ClusterId, Finding, ListSource, ListedMember, MemberId, MemberObservation,
-    OBSERVATION_SCHEMA, Observation, Probe, ProbeErrorKind, ReadProbe, Remedy, ResponseHeader,
-    Severity, Via,
-};
+use crate::report::{Finding, Severity};
 use crate::rules::catalogue;
 use crate::view::ClusterView;
 

@@ -2,10 +2,8 @@
 
 //! The roster lists the members that the saved logs and etcdctl output mention, with their states.
 
+use model::{ListedMember, MemberId, Status, quorum_size};
 use serde::Serialize;
-
-use crate::model::{ListedMember, MemberId, Status};
-use crate::view::quorum_size;
 
 /// A member's state at the end of the input.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]

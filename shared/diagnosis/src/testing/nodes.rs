@@ -3,13 +3,13 @@
 //! Clusters whose nodes were read over ssh, and faults that only the nodes show.
 
 use jiff::SignedDuration;
-
-use super::{certificate, cluster, fail_all_probes, member_mut, now};
-use crate::model::{
+use model::{
     CertificateFile, CertificateRole, CgroupDriver, Distribution, HostAddress, HostFacts,
     KubeletFacts, Observation, ProbeErrorKind, ProcessKind, ProcessObservation, ProcessState,
     SigningFiles, Termination, Via,
 };
+
+use super::{certificate, cluster, fail_all_probes, member_mut, now};
 
 pub const CORRUPT_DB_PANIC: &str =
     "panic: freepages: failed to get all reachable pages (page 5: multiple references)";

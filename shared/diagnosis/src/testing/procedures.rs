@@ -2,6 +2,12 @@
 
 //! Every procedure of a distribution, for the snapshots and the evidence test.
 
+use model::{
+    CertificateRole, CgroupDriver, Distribution, MemberObservation, Observation, Probe,
+    ProbeErrorKind,
+};
+use planner::{Refusal, RefusalId, Remedy};
+
 use super::nodes::{
     CORRUPT_DB_PANIC, all_expired, cluster_over_ssh, expire, host, set_addresses,
     stopped_by_kubelet,
@@ -10,11 +16,8 @@ use super::{crash_loop, fail_all_probes, findings, listed, member_mut};
 use crate::blockers::quorum::RESTORE_STEPS;
 use crate::blockers::{Candidate, cluster_api_refusal};
 use crate::commands::Commands;
+use crate::distributions::HasProcedures as _;
 use crate::distributions::rancher::reset::restore_steps;
-use crate::model::{
-    CertificateRole, CgroupDriver, Distribution, MemberObservation, Observation, Probe,
-    ProbeErrorKind, Refusal, RefusalId, Remedy,
-};
 use crate::view::{ClusterView, Target};
 
 /// `None` stands for etcd without a known distribution.
@@ -149,7 +152,7 @@ pub fn process_commands(observation: &Observation, member: &MemberObservation) -
     all.extend(run.backup_commands(member));
     all.extend(run.start_command(process));
     all.extend(run.unpause_command(process));
-    if process.kind == crate::model::ProcessKind::DockerContainer {
+    if process.kind == model::ProcessKind::DockerContainer {
         all.push(run.restart_always_command(process));
     }
     all

@@ -5,8 +5,10 @@
 
 use std::net::IpAddr;
 
-use super::{ClusterView, MemberView, host};
-use crate::model::{HostFacts, ProbeErrorKind, ProcessKind, ProcessState};
+use model::url::{host, hosts, is_loopback};
+use model::{HostFacts, ProbeErrorKind, ProcessKind, ProcessState};
+
+use super::{ClusterView, MemberView};
 
 /// The interfaces of container networks, whose addresses other nodes do not use for etcd.
 const VIRTUAL_INTERFACES: &[&str] = &[
@@ -235,17 +237,6 @@ fn share_network_prefix(one: IpAddr, other: IpAddr) -> bool {
         (IpAddr::V6(one), IpAddr::V6(other)) => one.octets()[..6] == other.octets()[..6],
         _ => false,
     }
-}
-
-pub(crate) fn hosts(urls: &[String]) -> Vec<String> {
-    urls.iter()
-        .filter_map(|url| host(url))
-        .map(str::to_owned)
-        .collect()
-}
-
-pub(crate) fn is_loopback(host: &str) -> bool {
-    host == "localhost" || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 fn is_wildcard(host: &str) -> bool {

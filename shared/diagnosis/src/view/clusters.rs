@@ -4,8 +4,9 @@
 //! perhaps the same member names. An observation describes one cluster and prefers the healthier,
 //! so the broken member that the user wants to replace (the target) often belongs to the other one.
 
+use model::{ClusterId, ListSource, MemberObservation};
+
 use super::{ClusterView, Target};
-use crate::model::{ClusterId, ListSource, MemberObservation};
 
 impl ClusterView<'_> {
     /// The observed cluster, if one of its members answered.

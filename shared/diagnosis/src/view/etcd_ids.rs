@@ -9,9 +9,8 @@
 
 use std::collections::BTreeMap;
 
+use model::{ClusterId, EtcdConfig, MemberId};
 use sha1::{Digest, Sha1};
-
-use crate::model::{ClusterId, EtcdConfig, MemberId};
 
 /// The token etcd uses where none is given (server/embed/config.go).
 const DEFAULT_TOKEN: &str = "etcd-cluster";

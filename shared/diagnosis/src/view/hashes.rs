@@ -5,8 +5,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use model::{Alarm, AlarmKind, HashKv, MemberId, Probe};
+
 use super::{ClusterView, MemberView, labels};
-use crate::model::{Alarm, AlarmKind, HashKv, MemberId, Probe};
 
 /// A hash and the members that reported it.
 type Group<'v> = (HashKv, Vec<&'v MemberView<'v>>);

@@ -3,12 +3,12 @@
 //! Decides whether a member is healthy, unhealthy or in an unknown state.
 
 use etcd_logs::MemberState;
+use model::{
+    MemberObservation, Observation, Probe, ProbeError, ProbeErrorKind, ProcessState, ReadProbe,
+};
 
 use super::log_reading::LogReading;
-use crate::model::{
-    MemberHealth, MemberObservation, Observation, Probe, ProbeError, ProbeErrorKind, ProcessState,
-    ReadProbe,
-};
+use crate::report::MemberHealth;
 
 /// Decides a member's health. A voter is healthy if it answered a linearizable read with the listed
 /// cluster and member ids. A learner needs a serializable read. An unreachable member is unknown,
@@ -189,7 +189,7 @@ pub(crate) fn listens_only_on_loopback(member: &MemberObservation) -> bool {
     let Some(listed) = &member.listed else {
         return false;
     };
-    let is_loopback = |url: &String| super::host(url).is_some_and(super::addresses::is_loopback);
+    let is_loopback = |url: &String| model::url::host(url).is_some_and(model::url::is_loopback);
     // A member that was queried at a loopback address is on this machine.
     let is_here = member.endpoint.as_ref().is_some_and(is_loopback);
     !is_here && !listed.client_urls.is_empty() && listed.client_urls.iter().all(is_loopback)

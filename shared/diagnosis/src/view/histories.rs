@@ -8,16 +8,11 @@
 
 use std::cmp::Reverse;
 
+use model::url::{hosts, is_loopback, list_matches_nodes};
+use model::{ClusterId, EMPTY_REVISION, HashKv, ListedMember, ProbeErrorKind, REVISION_BUMP};
+
 use super::health::lists_only_itself;
-use super::{ClusterView, MemberView, Target, bootstrap_ids, hosts, is_loopback, labels};
-use crate::model::{ClusterId, HashKv, ListedMember, ProbeErrorKind};
-
-/// The revision of a database to which nothing was ever written.
-pub(crate) const EMPTY_REVISION: i64 = 1;
-
-/// The amount that a recovery adds to the revision. It is the value that etcd's documentation
-/// suggests: a week at 1500 writes a second.
-pub const REVISION_BUMP: i64 = 1_000_000_000;
+use super::{ClusterView, MemberView, Target, bootstrap_ids, labels};
 
 /// One or more running members whose data is not known to differ. They are sorted by descending revision.
 #[derive(Clone, Debug)]
@@ -69,17 +64,6 @@ impl<'v> History<'v> {
         let hashes = &self.most_advanced().observed.history_hashes;
         hashes.iter().find(|it| it.revision == revision).copied()
     }
-}
-
-/// Whether `list`, a member list found on one node, was made for the observed cluster's nodes. `own` holds
-/// that node's peer URLs, and `others` holds those of the other nodes. The list matches if it has a URL from
-/// `others`, or if its only entry is on the node's own host. A loopback host, which a restore writes by
-/// default, counts as the node's own.
-pub fn list_matches_nodes(list: &[ListedMember], own: &[String], others: &[String]) -> bool {
-    let is_here = |host: &String| is_loopback(host) || hosts(own).contains(host);
-    let mut listed_urls = list.iter().flat_map(|entry| &entry.peer_urls);
-    listed_urls.any(|url| others.contains(url))
-        || matches!(list, [only] if hosts(&only.peer_urls).iter().all(is_here))
 }
 
 impl<'a> ClusterView<'a> {

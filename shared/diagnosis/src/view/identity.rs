@@ -3,11 +3,11 @@
 //! Matches etcd processes to the member list, and tells which cluster each belongs to. The *target* is the
 //! member that an operation replaces or removes. *Listed* means in the observed cluster's member list.
 
+use model::{EtcdConfig, ListedMember, ProcessObservation};
 use serde::{Deserialize, Serialize};
 
 use super::health::is_split_off;
 use super::{ClusterView, MemberView, cluster_id, parse_initial_cluster};
-use crate::model::{EtcdConfig, ListedMember, ProcessObservation};
 
 /// The name and URLs under which a member will be added again.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

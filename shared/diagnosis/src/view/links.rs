@@ -2,8 +2,9 @@
 
 //! Which followers cannot reach each other. They stay healthy for as long as both reach the leader.
 
+use model::LinkResult;
+
 use super::{ClusterView, MemberView};
-use crate::model::LinkResult;
 
 impl<'a> ClusterView<'a> {
     /// The pairs of healthy followers with no connection in either direction. Raft needs only one.
@@ -47,9 +48,10 @@ fn cannot_reach(from: &MemberView<'_>, to: &MemberView<'_>) -> bool {
 mod tests {
     use super::ClusterView;
     use crate::blockers::Candidate;
-    use crate::model::{Probe, RefusalId};
     use crate::testing::{cluster, id, member_mut};
     use crate::view::Target;
+    use model::Probe;
+    use planner::RefusalId;
 
     #[test]
     fn followers_need_a_connection_in_one_direction() {

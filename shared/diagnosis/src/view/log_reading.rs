@@ -6,8 +6,7 @@
 //! is its priority as a cause, and each range of ranks covers one topic (docs/reference/log-signatures.md).
 
 use etcd_logs::{Finding as LogFinding, LogDiagnosis, MemberState, Severity, Signature};
-
-use crate::model::MemberObservation;
+use model::MemberObservation;
 
 /// The signature of a member that the cluster has removed.
 pub(crate) const MEMBER_REMOVED: &str = "member-removed";

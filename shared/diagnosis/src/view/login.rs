@@ -5,33 +5,10 @@
 //! etcd confirms a linearizable read before it checks a password, so nobody can log in without a
 //! quorum. Recent releases then report neither their status nor their member list.
 
+use model::{ProbeError, ProbeErrorKind};
+use planner::{Refusal, RefusalId};
+
 use super::{ClusterView, MemberView};
-use crate::model::{MemberObservation, ProbeError, ProbeErrorKind, Refusal, RefusalId};
-
-impl MemberObservation {
-    /// Whether the member requires a login but cannot process one. Such a member rejects a serializable read
-    /// as unauthenticated, while a linearizable read times out or fails for lack of a leader.
-    pub fn cannot_serve_login(&self) -> bool {
-        use ProbeErrorKind::{Auth, NoAnswer, NoLeader};
-        let reads = [&self.serializable_read, &self.linearizable_read];
-        matches!(
-            reads.map(|read| read.error().map(|error| error.kind)),
-            [Some(Auth), Some(NoAnswer | NoLeader)]
-        )
-    }
-
-    /// The error with which a learner rejects a linearizable read. It rejects a login too.
-    pub(crate) fn learner_error(&self) -> Option<&ProbeError> {
-        let error = self.linearizable_read.error();
-        error.filter(|error| error.message.contains("not supported for learner"))
-    }
-
-    /// Whether the member has a leader according to its metrics, which need no login.
-    pub(crate) fn has_leader(&self) -> Option<bool> {
-        let values = &self.metrics.value()?.now.values;
-        Some(*values.get("etcd_server_has_leader")? > 0.0)
-    }
-}
 
 impl<'a> MemberView<'a> {
     /// The error with which the member rejected the user or the password.
@@ -103,16 +80,5 @@ impl<'a> ClusterView<'a> {
             return Some(Refusal::new(RefusalId::ListNotCurrent, sentence, remedy));
         }
         Some(Refusal::not_permitted(&self.login_error()?.message))
-    }
-}
-
-impl Refusal {
-    /// The refusal for a request that etcd's authentication rejected with `error`.
-    pub fn not_permitted(error: &str) -> Self {
-        Self::new(
-            RefusalId::NotPermitted,
-            format!("etcd's authentication rejected a request: {error}"),
-            "Pass a user with the root role in `--user NAME`, and check its password.",
-        )
     }
 }

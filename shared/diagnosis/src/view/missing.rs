@@ -4,10 +4,10 @@
 //! check and `replace` use this to print a command that also reaches such a member's node.
 
 use base::shell::quote;
+use model::Via;
+use model::url::{bracket_ipv6, host, is_loopback};
 
-use super::{ClusterView, MemberView, Target, host, is_loopback, parse_initial_cluster};
-use crate::model::Via;
-use crate::script::bracket_ipv6;
+use super::{ClusterView, MemberView, Target, parse_initial_cluster};
 
 /// A member known only from an `--initial-cluster`, which may be so old that `host` is now another machine.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -23,24 +23,24 @@ mod started_over;
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 
-pub(crate) use addresses::{AddressChange, hosts, is_loopback};
+pub(crate) use addresses::AddressChange;
 pub use etcd_ids::{bootstrap_ids, cluster_id, parse_initial_cluster};
 pub use hashes::HashComparison;
 pub use health::{member_health, process_state};
-pub(crate) use histories::EMPTY_REVISION;
-pub use histories::{History, REVISION_BUMP, list_matches_nodes};
+pub use histories::History;
 pub use identity::{InitialPeers, Responder, Target};
 use jiff::Timestamp;
 use log_reading::{LogReading, damages_data};
 pub use missing::MissingMember;
-pub use quorum::{majority_leader, quorum_size, tolerance};
+pub use quorum::{has_quorum, majority_leader, tolerance};
 
 use crate::commands::Commands;
-use crate::model::{
-    Alarm, ListedMember, MemberHealth, MemberId, MemberObservation, Observation, Probe, ProbeError,
-    ProbeErrorKind, ProcessState, QuorumFacts, Subject,
+use crate::report::{MemberHealth, QuorumFacts, Subject};
+use model::url::host;
+use model::{
+    Alarm, ListedMember, MemberId, MemberObservation, Observation, Probe, ProbeError,
+    ProbeErrorKind, ProcessState,
 };
-pub(crate) use crate::url::host;
 
 /// An observation with the conclusions that can be drawn from it.
 #[derive(Clone, Debug)]

@@ -2,14 +2,9 @@
 
 //! Computes the quorum size and the fault tolerance, and finds the leader that a majority follows.
 
-use crate::model::{
-    MemberHealth, MemberId, MemberObservation, Observation, ProbeErrorKind, QuorumFacts, Status,
-};
+use model::{MemberId, MemberObservation, Observation, ProbeErrorKind, Status, quorum_size};
 
-/// Voters that must agree: ⌊voters/2⌋ + 1, and 0 where there are none.
-pub fn quorum_size(voters: usize) -> usize {
-    if voters == 0 { 0 } else { voters / 2 + 1 }
-}
+use crate::report::{MemberHealth, QuorumFacts};
 
 /// How many more voters may fail: healthy − quorum, negative when there are too few.
 pub fn tolerance(healthy_voters: usize, voters: usize) -> i64 {
@@ -78,4 +73,9 @@ fn credible_status<'a>(
     let read_error = member.linearizable_read.error();
     let was_rejected = read_error.is_some_and(|it| !matches!(it.kind, NoAnswer | NoLeader));
     (has_leader && has_listed_identity && is_term_stable && !was_rejected).then_some(status)
+}
+
+/// Whether a quorum is known to exist, even one that is too slow to confirm a read.
+pub fn has_quorum(observation: &Observation) -> bool {
+    observation.has_current_list() || majority_leader(observation).is_some()
 }

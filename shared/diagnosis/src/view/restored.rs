@@ -3,9 +3,10 @@
 //! Whether each node runs a cluster of its own, as it does after `etcdutl snapshot restore` without
 //! the full `--initial-cluster`.
 
+use model::{Distribution, EMPTY_REVISION, ListedMember, ProcessObservation};
+
 use super::health::lists_only_itself;
-use super::{ClusterView, EMPTY_REVISION, MemberView, parse_initial_cluster};
-use crate::model::{Distribution, ListedMember, ProcessObservation};
+use super::{ClusterView, MemberView, parse_initial_cluster};
 
 impl<'a> ClusterView<'a> {
     /// The members that are configured as one cluster, but each list only themselves.

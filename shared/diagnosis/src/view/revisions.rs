@@ -3,8 +3,9 @@
 //! Whether a member has applied the same entries as the others but reached a lower revision.
 //! HashKV cannot show that, because it is compared at a revision that all members have.
 
+use model::{Probe, ProbeErrorKind, Status};
+
 use super::{ClusterView, MemberView, labels};
-use crate::model::{Probe, ProbeErrorKind, Status};
 
 impl ClusterView<'_> {
     /// The voters whose revision `member` would not reach even after applying all of their raft entries.

@@ -5,9 +5,10 @@
 //! If two of three members are wiped, they *start over*: they create an empty cluster with the old ids. The
 //! third member then looks stopped or corrupt, although it is the only one with the data.
 
+use model::ProcessState;
+
 use super::revisions::hashes_differ;
 use super::{ClusterView, MemberView};
-use crate::model::ProcessState;
 
 /// An ordinary corruption, such as an entry applied twice, can put a member this many revisions ahead.
 const CORRUPTION_MARGIN: i64 = 10;

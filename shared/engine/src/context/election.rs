@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use base::retry::RETRY_PAUSE;
-use diagnosis::model::Observation;
 use diagnosis::view::ClusterView;
+use model::Observation;
 
 use crate::Context;
 

@@ -4,7 +4,7 @@
 
 use base::error::ShownError;
 use cli::system::{Lock, private_file};
-use diagnosis::model::{Refusal, RefusalId};
+use planner::{Refusal, RefusalId};
 
 use crate::{Context, Failure, refuse};
 

@@ -11,9 +11,10 @@ use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use base::retry::{RETRY_PAUSE, Retry};
-use diagnosis::model::{ProbeErrorKind, Refusal, RefusalId};
+use model::ProbeErrorKind;
 use node::NodeError;
 use node::view::LockHolder;
+use planner::{Refusal, RefusalId};
 
 use crate::lock::{self, Attempt};
 use crate::{Context, Failure, refuse};

@@ -9,9 +9,9 @@ use std::cell::Cell;
 use base::error::ShownError;
 use base::retry::{RETRY_PAUSE, Retry};
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{ClusterId, ListedMember, MemberId, Observation};
 use diagnosis::view::{ClusterView, MemberView, Target, labels, majority_leader};
 use etcd_api::EtcdClient;
+use model::{ClusterId, ListedMember, MemberId, Observation};
 
 use crate::{Context, Failure};
 

@@ -3,8 +3,8 @@
 //! `{"at":"2025-01-01T12:00:00Z","event":"step","step":"stop"}`. A typical run writes `Begun`, then
 //! `Step` and `Done` around each step, and `Finished`. Journals of older releases must stay readable.
 
-use diagnosis::model::MemberId;
 use jiff::Timestamp;
+use model::MemberId;
 use node::MemberDefinition;
 use serde::{Deserialize, Serialize};
 

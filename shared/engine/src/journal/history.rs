@@ -2,14 +2,13 @@
 //! Reconstructs the state of runs from the events in their journals.
 
 use std::collections::BTreeSet;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use base::error::ShownError;
-use diagnosis::model::{MemberId, Observation};
 use diagnosis::view::ClusterView;
 use jiff::Timestamp;
+use model::{MemberId, Observation};
 use serde::Serialize;
 
 use super::directory::{JOURNAL_FILE, JournalError, io_error, read_json};

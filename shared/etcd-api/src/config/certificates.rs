@@ -2,7 +2,7 @@
 
 //! Derives the likely paths of a client certificate from a server's settings.
 
-use diagnosis::model::EtcdConfig;
+use model::EtcdConfig;
 
 /// Returns the candidate paths of a client's CA, certificate and key, best first.
 ///

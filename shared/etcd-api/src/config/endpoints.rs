@@ -2,7 +2,7 @@
 
 //! Derives a cluster's client endpoints from one server's settings.
 
-use diagnosis::model::EtcdConfig;
+use model::EtcdConfig;
 
 use crate::Endpoint;
 

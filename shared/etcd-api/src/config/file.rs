@@ -2,7 +2,7 @@
 
 //! Parses etcd's YAML configuration file.
 
-use diagnosis::model::EtcdConfig;
+use model::EtcdConfig;
 use serde_json::Value;
 
 /// The TLS sections, with the prefix that turns their keys into flags (etcd server/embed/config.go).

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use diagnosis::model::EtcdConfig;
+use model::EtcdConfig;
 
 use crate::Endpoint;
 

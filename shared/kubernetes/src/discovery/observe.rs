@@ -4,11 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use diagnosis::model::{EtcdDeploymentSummary, KubernetesObservation};
 use futures_util::future::join_all;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::Api;
 use kube::api::ListParams;
+use model::{EtcdDeploymentSummary, KubernetesObservation};
 
 use super::source::external::api_servers;
 use super::source::none::managed_by;

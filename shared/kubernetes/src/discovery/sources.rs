@@ -2,8 +2,8 @@
 
 //! Tries each source in turn. A source is a function that recognises one kind of etcd deployment.
 
-use diagnosis::model::{Distribution, NodeObservation};
 use k8s_openapi::api::core::v1::Node;
+use model::{Distribution, NodeObservation};
 
 use super::source::node_service::{control_plane_nodes, has_etcd_role};
 use super::source::{

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use diagnosis::model::{
+use diagnosis::testing;
+use model::{
     Distribution, EtcdDeploymentSummary, KubernetesObservation, ProcessKind, ProcessState,
 };
-use diagnosis::testing;
 
 use super::sources::{Discovery, discover};
 use crate::model::{ApiObjects, Placement};

@@ -3,7 +3,6 @@
 //! The errors of a helper pod, with a hint for each.
 
 use base::error::{Explain, Kind};
-use diagnosis::model::RefusalId;
 
 use crate::KubeError;
 
@@ -105,24 +104,6 @@ impl HelperPodError {
             Self::Api(KubeError::TimedOut { .. }) | Self::NoResponse { .. }
         )
     }
-
-    /// Returns the refusal to report if this error occurs before the operation has changed anything.
-    pub fn refusal_id(&self) -> Option<RefusalId> {
-        match self {
-            Self::Forbidden { .. } => Some(RefusalId::NoRight),
-            Self::NotAdmitted { .. } => Some(RefusalId::NotAdmitted),
-            Self::AlwaysPull { .. } => Some(RefusalId::AlwaysPullImages),
-            Self::NoImage { .. } => Some(RefusalId::NoHelperImage),
-            Self::NotStarted { .. } | Self::NotPickedUp { .. } | Self::MissingPath { .. } => {
-                Some(RefusalId::HelperNotStarted)
-            }
-            Self::Api(_)
-            | Self::KubeletUnreachable { .. }
-            | Self::NoResponse { .. }
-            | Self::NotRemoved { .. }
-            | Self::Ended { .. } => None,
-        }
-    }
 }
 
 /// Matches `User "x" cannot create resource "pods" in API group "" in the namespace "y"`. Pod Security
@@ -209,11 +190,11 @@ mod tests {
             "pods is forbidden: User \"jane\" cannot create resource \"pods\" in API group \"\" in \
              the namespace \"kube-system\"",
         );
-        assert_eq!(rbac.refusal_id(), Some(RefusalId::NoRight));
+        assert!(matches!(rbac, HelperPodError::Forbidden { .. }));
         let security = classify(
             "pods \"x\" is forbidden: violates PodSecurity \"restricted:latest\": privileged",
         );
-        assert_eq!(security.refusal_id(), Some(RefusalId::NotAdmitted));
+        assert!(matches!(security, HelperPodError::NotAdmitted { .. }));
         assert!(security.hint().unwrap().contains("enforce=privileged"));
         for policy in [
             "pods \"x\" is forbidden: PodSecurityPolicy: unable to admit pod: []",
@@ -235,6 +216,6 @@ mod tests {
                 .contains("systemctl status kubelet")
         );
         let other = HelperPodError::from_request(answered(500, "x"), "create", "pods", "a", "b");
-        assert_eq!(other.refusal_id(), None);
+        assert!(matches!(other, HelperPodError::Api(_)));
     }
 }

@@ -2,8 +2,8 @@
 
 //! Describes the etcd deployment that the discovery found.
 
-use diagnosis::model::Distribution;
 use etcd_api::Endpoint;
+use model::Distribution;
 
 use super::EtcdPod;
 

@@ -2,8 +2,8 @@
 
 //! Extracts the addresses, roles and conditions of a Node.
 
-use diagnosis::model::{ClusterApiMachine, NodeCondition, NodeObservation};
 use k8s_openapi::api::core::v1::Node;
+use model::{ClusterApiMachine, NodeCondition, NodeObservation};
 
 /// Converts a Node for the diagnosis. `ready` is `None` if that condition is Unknown or missing.
 pub(crate) fn node_observation(node: &Node) -> NodeObservation {

@@ -4,14 +4,14 @@
 
 use std::collections::BTreeMap;
 
-use diagnosis::model::{
-    EtcdConfig, PodFacts, Probe, ProcessKind, ProcessObservation, ProcessState, Termination,
-};
 use etcd_api::config::{certificate_paths, endpoints_from_config};
 use etcd_api::{Endpoint, is_loopback_or_wildcard};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Container, ContainerStateTerminated, ContainerStatus, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use model::{
+    EtcdConfig, PodFacts, Probe, ProcessKind, ProcessObservation, ProcessState, Termination,
+};
 
 use super::command_line;
 use crate::pods::ContainerRef;

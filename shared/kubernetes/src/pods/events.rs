@@ -2,11 +2,11 @@
 
 //! Reads the events of a pod.
 
-use diagnosis::model::PodEvent;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Event;
 use kube::Api;
 use kube::api::ListParams;
+use model::PodEvent;
 
 use crate::{KubeError, KubeTarget};
 

@@ -2,10 +2,10 @@
 
 //! Separates etcdctl's output from the text around it, and combines the results for each endpoint.
 
-use diagnosis::model::{Alarm, MemberId};
 use diagnosis::saved::{Answer, EtcdctlOutput};
 use etcd_logs::{LogError, MAX_MEMBERS, sanitize};
 use memchr::memmem;
+use model::{Alarm, MemberId};
 
 use super::row::{Row, alarm_kind, parse_alarms};
 use super::{json, text};

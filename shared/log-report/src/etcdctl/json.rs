@@ -2,10 +2,8 @@
 
 //! Parses the output of etcdctl's `-w json`, and of etcd's HTTP gateway.
 
-use diagnosis::model::{
-    Alarm, AlarmKind, ClusterId, ListedMember, MemberId, ResponseHeader, Status,
-};
 use etcd_logs::sanitize;
+use model::{Alarm, AlarmKind, ClusterId, ListedMember, MemberId, ResponseHeader, Status};
 use serde_json::Value;
 
 use super::row::{Row, alarm_kind};

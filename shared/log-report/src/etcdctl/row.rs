@@ -2,7 +2,7 @@
 
 //! The results that the JSON and text parsers extract from etcdctl's output, and their shared alarm parsing.
 
-use diagnosis::model::{Alarm, AlarmKind, ListedMember, MemberId, Status};
+use model::{Alarm, AlarmKind, ListedMember, MemberId, Status};
 
 pub(super) enum Row {
     Member(ListedMember),

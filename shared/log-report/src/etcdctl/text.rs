@@ -2,9 +2,9 @@
 
 //! Parses the output of etcdctl's `-w simple` and `-w table`, which have the same columns.
 
-use diagnosis::model::{ListedMember, MemberId, ResponseHeader, Status};
 use diagnosis::saved::UNNAMED_LEADER;
 use etcd_logs::sanitize;
+use model::{ListedMember, MemberId, ResponseHeader, Status};
 
 use super::row::{Row, parse_alarms};
 

@@ -13,7 +13,7 @@ use std::fs;
 use std::io::Write as _;
 
 use base::error::ShownError;
-use diagnosis::model::Verdict;
+use diagnosis::report::Verdict;
 use diagnosis::saved::SavedState::{self, *};
 use log_report::Report;
 

@@ -3,8 +3,8 @@
 //! Asks a node's container runtime how a container last ended, and which cgroup driver the runtime uses.
 //! `cluster` calls this when it examines the kubelet on a member's node.
 
-use diagnosis::model::{CgroupDriver, Termination};
 use jiff::Timestamp;
+use model::{CgroupDriver, Termination};
 use serde_json::Value;
 use tokio::time::timeout;
 use tonic::transport::Channel;

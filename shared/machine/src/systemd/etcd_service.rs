@@ -2,8 +2,8 @@
 
 //! Finds the systemd units that run the etcd binary, and reads the settings of their next start.
 
-use diagnosis::model::EtcdConfig;
 use etcd_api::config::parse_config_file;
+use model::EtcdConfig;
 
 use super::command::{UnitCommand, file_name};
 use super::{Unit, UnitError};

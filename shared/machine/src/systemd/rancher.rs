@@ -6,8 +6,8 @@
 use std::fmt;
 use std::io::{self, ErrorKind};
 
-use diagnosis::model::{Distribution, EtcdConfig};
 use etcd_api::config::parse_config_file;
+use model::{Distribution, EtcdConfig};
 use serde_json::{Map, Value};
 
 use super::command::{UnitCommand, file_name};

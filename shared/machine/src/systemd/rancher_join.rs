@@ -8,7 +8,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use diagnosis::model::Distribution;
+use model::Distribution;
 
 use super::{RancherServer, SettingSource};
 

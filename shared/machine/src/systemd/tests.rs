@@ -2,7 +2,7 @@
 
 //! Units are given here as text. `tests/etcd_services` has the same styles under a real systemd.
 
-use diagnosis::model::{Distribution, ProcessState};
+use model::{Distribution, ProcessState};
 use tempfile::TempDir;
 
 use super::*;

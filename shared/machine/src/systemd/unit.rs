@@ -5,8 +5,8 @@
 use std::io;
 use std::time::Duration;
 
-use diagnosis::model::{EtcdConfig, Probe, ProcessKind, ProcessObservation, ProcessState};
 use jiff::Timestamp;
+use model::{EtcdConfig, Probe, ProcessKind, ProcessObservation, ProcessState};
 
 use super::command::file_name;
 use crate::Machine;

@@ -11,8 +11,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 
 use async_trait::async_trait;
-use diagnosis::model::RefusalId;
 use node_helper::Outcome;
+use planner::RefusalId;
 
 use super::{
     AsideDir, DataPaths, copy_to_aside_dir, inspect, list_copies, remove_aside, remove_copied,

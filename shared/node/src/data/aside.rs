@@ -3,9 +3,9 @@
 //! Sets a member's data aside, which means renaming it to `PATH.before-STAMP` so that etcd starts
 //! without it. The stamp is a timestamp such as `20261122T101530Z`.
 
-use diagnosis::model::{Refusal, RefusalId};
 use jiff::Timestamp;
 use node_helper::{Kind, Outcome};
+use planner::{Refusal, RefusalId};
 
 use super::layout::DataPaths;
 use super::names;

@@ -3,8 +3,8 @@
 //! Checks `--aside-dir` before the member is removed. That option names a directory on another disk
 //! to which the member's old data is moved.
 
-use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
+use planner::RefusalId;
 
 use super::layout::{AsideDir, DataPaths};
 use super::names;

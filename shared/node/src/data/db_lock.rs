@@ -3,8 +3,8 @@
 //! Holds etcd's own file lock on the database, so that no etcd can open the data during a repair. The
 //! lock belongs to the *lock holder*, a node helper process that keeps running if this program dies.
 
-use diagnosis::model::{Refusal, RefusalId};
 use node_helper::Outcome;
+use planner::{Refusal, RefusalId};
 
 use super::layout::DataPaths;
 use crate::NodeError;

@@ -3,8 +3,8 @@
 //! Inspects a member's data with the node helper, whenever a member manager observes its node. It reports the
 //! *obstacles* to setting the data aside (renaming it), such as mount points and a read-only disk.
 
-use diagnosis::model::RefusalId;
 use node_helper::{Kind, Outcome, Stat};
+use planner::RefusalId;
 
 use super::layout::{AsideDir, DataPaths};
 use super::{aside_dir, certificates, names, run_files, tls_files};
@@ -76,9 +76,7 @@ pub async fn inspect(
     if view.member_present || view.wal_present {
         let wal = paths.wal();
         let wal_head = node_helper::read_content(&lines, &wal);
-        view.identity = wal_head
-            .as_deref()
-            .and_then(diagnosis::model::WalIdentity::parse);
+        view.identity = wal_head.as_deref().and_then(model::WalIdentity::parse);
         if view.identity.is_some() {
             view.fingerprint = fingerprint(&lines, paths);
         } else {
@@ -348,8 +346,7 @@ mod tests {
     #[test]
     fn only_a_mount_that_holds_a_part_of_the_data_is_an_obstacle() {
         let flags = ["--data-dir=/d", "--wal-dir=/d/disk/wal"];
-        let paths =
-            DataPaths::from_config(&diagnosis::model::EtcdConfig::from_command(flags, []), "/");
+        let paths = DataPaths::from_config(&model::EtcdConfig::from_command(flags, []), "/");
         for (mount, obstacles) in [("/d/snapshots", 0), ("/d/member/snap", 1), ("/d/disk", 1)] {
             let lines = node_helper::parse(&format!(
                 "{}\n{}\n",

@@ -10,7 +10,7 @@
 //! | Plain etcd | `DATA_DIR/member` | `DATA_DIR/member/snap/db` |
 //! | Nested (RKE2, k3s) | `DATA_DIR/etcd` | `DATA_DIR/etcd/member/snap/db` |
 
-use diagnosis::model::EtcdConfig;
+use model::EtcdConfig;
 
 use super::tls_files;
 

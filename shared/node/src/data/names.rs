@@ -5,7 +5,7 @@
 
 pub use base::stamp::is_stamp;
 
-pub const LOCK_FILE: &str = diagnosis::model::StorageFacts::LOCK_FILE;
+pub const LOCK_FILE: &str = model::StorageFacts::LOCK_FILE;
 
 pub const RECORD_FILE: &str = ".kubectl-etcd-replace.run";
 

@@ -3,9 +3,9 @@
 //! Writes and removes two files in a member's data directory. The lock file keeps other runs (repair
 //! operations) out, and the run record lets another user resume an interrupted run.
 
-use diagnosis::model::{Refusal, RefusalId};
 use machine::HELPER_INPUT;
 use node_helper::Outcome;
+use planner::{Refusal, RefusalId};
 
 use super::layout::DataPaths;
 use super::names;

@@ -5,8 +5,9 @@
 
 use std::collections::BTreeSet;
 
-use diagnosis::model::{EtcdConfig, RefusalId};
+use model::EtcdConfig;
 use node_helper::{Kind, Outcome};
+use planner::RefusalId;
 
 use crate::NodeError;
 use crate::transport::{HelperRunner, find_stat};

@@ -2,7 +2,7 @@
 
 //! Finds a member's etcd version from its binary, its log or its image tag.
 
-use diagnosis::model::Version;
+use model::Version;
 
 use crate::transport::HelperRunner;
 

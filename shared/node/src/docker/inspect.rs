@@ -9,8 +9,9 @@
 
 use base::error::Explain as _;
 use cluster::access::process_from_inspect;
-use diagnosis::model::{ProcessObservation, RefusalId, Version};
 use jiff::Timestamp;
+use model::{ProcessObservation, Version};
+use planner::RefusalId;
 use serde_json::Value;
 
 use super::mounts::{self, Mount};

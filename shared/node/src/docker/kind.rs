@@ -7,8 +7,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use base::error::ShownError;
 use cluster::access::{self, Settings};
-use diagnosis::model::{ProcessKind, ProcessObservation, Refusal, RefusalId};
 use docker_client::{Engine, EngineOptions, Environment, resolve};
+use model::{ProcessKind, ProcessObservation};
+use planner::{Refusal, RefusalId};
 
 use super::names;
 use super::node::DockerNode;

@@ -16,24 +16,22 @@ use containers::inspect::InspectSource;
 use containers::recreate::{
     connect_missing_networks, create, ensure_restart_policy, is_auto_restart, restart_policy,
 };
-use diagnosis::model::ProcessState;
 use docker_client::{EngineError, ListFilter};
 use jiff::Timestamp;
 use machine::Machine;
+use model::ProcessState;
 use serde_json::Value;
 
 use super::containers::{MemberContainers, strings};
 use super::node::{DockerNode, Template};
 use super::{definition, mounts, names, script};
-use crate::command_line;
 use crate::data::{self, DataInspection};
 use crate::quota::{Direction, QuotaChange, QuotaPlan};
-use crate::transport::docker::cleanup;
-use crate::transport::docker::names as helper_names;
+use crate::transport::docker::{cleanup, names as helper_names};
 use crate::view::NodeView;
 use crate::{
     DataAccess, JoinSettings, Leftover, LeftoverKind, MemberData, MemberDefinition, MemberManager,
-    NodeError, NodeStep,
+    NodeError, NodeStep, command_line,
 };
 
 /// How long a container may take to exit after it was killed.

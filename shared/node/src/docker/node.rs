@@ -7,8 +7,8 @@
 use std::cell::RefCell;
 
 use cluster::access::process_from_inspect;
-use diagnosis::model::{EtcdConfig, Version};
 use docker_client::Engine;
+use model::{EtcdConfig, Version};
 use node_helper::HelperSource;
 use serde_json::Value;
 

@@ -3,9 +3,10 @@
 //! Reads the `--config-file` of etcd in a container, and checks that a replacement could edit it. The node
 //! helper makes that edit from another container, so the file must be on a bind mount or a volume.
 
-use diagnosis::model::{EtcdConfig, RefusalId};
 use docker_client::{Engine, EntryKind};
 use etcd_api::config::parse_config_file;
+use model::EtcdConfig;
+use planner::RefusalId;
 use serde_json::{Value, json};
 
 use super::mounts;

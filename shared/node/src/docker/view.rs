@@ -3,8 +3,8 @@
 //! Interprets a container's inspect data: its restart policy, its etcd binary, and the obstacles that
 //! make the tool refuse to re-create it.
 
-use diagnosis::model::RefusalId;
 use jiff::{SignedDuration, Timestamp};
+use planner::RefusalId;
 use serde_json::Value;
 
 use super::containers::{MemberContainers, strings};

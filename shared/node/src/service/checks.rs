@@ -3,8 +3,8 @@
 //! Rejects a systemd unit whose settings make a replacement unsafe, for example because they hide where the
 //! data is, or run a hook that could change it. Every inspection of the unit runs these checks.
 
-use diagnosis::model::EtcdConfig;
 use machine::systemd::{EtcdService, RancherServer, UnitError};
+use model::EtcdConfig;
 
 use super::drop_ins::{self, JOIN_DROP_IN};
 use super::state::{Program, Service};

@@ -4,8 +4,8 @@
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use diagnosis::model::{Distribution, ProcessKind};
 use diagnosis::rules::member_health;
+use model::{Distribution, ProcessKind};
 
 use super::control::UnitControl;
 use super::state::ServiceManager;

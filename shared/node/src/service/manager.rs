@@ -10,8 +10,8 @@ use async_trait::async_trait;
 use base::shell::{join, quote};
 use base::stop_flag::StopFlag;
 use cluster::access::{file_tail, pod_logs};
-use diagnosis::model::Distribution;
 use machine::systemd::GUARD_DROP_IN;
+use model::Distribution;
 use serde_json::json;
 
 use super::drop_ins::{self, NewFile};

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use diagnosis::model::RefusalId;
 use machine::systemd::{Mismatch, RancherServer, Unit};
+use planner::RefusalId;
 
 use super::state::ServiceManager;
 use crate::view::{NodeView, Obstacle};

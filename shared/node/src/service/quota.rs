@@ -5,9 +5,9 @@
 
 use std::io::ErrorKind;
 
-use diagnosis::model::RefusalId;
 use diagnosis::quota::FLAG;
 use machine::systemd::inherited_etcd_variable;
+use planner::RefusalId;
 
 use super::drop_ins::{self, NewFile};
 use super::state::{Program, Service, ServiceManager};

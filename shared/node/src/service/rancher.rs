@@ -8,10 +8,10 @@
 
 use std::time::{Duration, Instant};
 
-use diagnosis::model::RefusalId;
 use etcd_api::Endpoint;
 use machine::Socket;
 use machine::systemd::{RancherServer, SettingSource};
+use planner::RefusalId;
 use serde_json::json;
 
 use super::drop_ins::{JOIN_CONFIG, NewFile};

@@ -5,8 +5,9 @@
 use std::cell::{Cell, OnceCell};
 
 use cluster::access::DiscoveredNodes;
-use diagnosis::model::{Distribution, EtcdConfig, RefusalId, Version};
 use machine::systemd::{EtcdService, GUARD_DROP_IN, RancherServer, Unit, UnitError};
+use model::{Distribution, EtcdConfig, Version};
+use planner::RefusalId;
 
 use super::control::UnitControl;
 use super::drop_ins::{self, JOIN_CONFIG, JOIN_DROP_IN};

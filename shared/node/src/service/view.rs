@@ -7,9 +7,9 @@
 
 use base::shell::join;
 use cluster::access::{RunningServer, running_servers};
-use diagnosis::model::{Distribution, Version};
 use jiff::Timestamp;
 use machine::systemd::{RancherServer, UnitError};
+use model::{Distribution, Version};
 
 use super::rancher::permanent_config_note;
 use super::state::{Program, Service, ServiceManager};

@@ -3,9 +3,10 @@
 //! Inspects a static pod's manifest, data and log to build a [`NodeView`]. The inspection writes only
 //! a temporary file. An *obstacle* is a finding that makes the tool refuse an operation.
 
-use diagnosis::model::{ProcessState, RefusalId, Version};
 use jiff::Timestamp;
 use kubernetes::EtcdPod;
+use model::{ProcessState, Version};
+use planner::RefusalId;
 
 use super::manifest::Manifest;
 use super::manifest_edit::edit_manifest;

@@ -12,14 +12,13 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use base::retry::Retry;
 use cluster::access::kube_options;
-use diagnosis::model::{
-    AlarmKind, Distribution, NodeObservation, ProcessKind, Refusal, RefusalId, Via,
-};
 use diagnosis::rules::Commands;
 use k8s_openapi::api::core::v1::{Node, NodeStatus};
 use kube::Api;
 use kubernetes::KubeTarget;
 use kubernetes::helper_pod::{remove_ended, with_retries};
+use model::{AlarmKind, Distribution, NodeObservation, ProcessKind, Via};
+use planner::{Refusal, RefusalId};
 
 use super::machine_watch::MachinePodObserver;
 use super::manifest::Manifest;

@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::access::{PodLog, file_tail, pod_logs, running_servers};
-use diagnosis::model::{ProcessState, RefusalId};
 use docker_client::ListFilter;
 use kubernetes::EtcdPod;
 use machine::{Machine, cri};
+use model::ProcessState;
+use planner::RefusalId;
 
 use super::control_plane::{ControlPlane, container_labels};
 use super::manifest::Manifest;

@@ -12,9 +12,9 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use base::stop_flag::StopFlag;
-use diagnosis::model::RefusalId;
 use machine::HELPER_INPUT;
 use node_helper::Outcome;
+use planner::RefusalId;
 use serde_json::json;
 
 use super::manifest::{HostPaths, Manifest};

@@ -2,9 +2,9 @@
 
 //! Parses etcd's static pod manifest, and maps the paths in its container to paths on the node.
 
-use diagnosis::model::EtcdConfig;
 use k8s_openapi::api::core::v1::{Container, Pod};
 use kubernetes::{EtcdPod, etcd_pod, pod_from_yaml};
+use model::EtcdConfig;
 
 use crate::command_line::CommandLine;
 use crate::data::DataPaths;

@@ -3,9 +3,9 @@
 //! Reads the etcd manifests in the kubelet's directory and in the tool's backup directory, and
 //! reports the obstacles to moving them, such as a second manifest for the same pod.
 
-use diagnosis::model::RefusalId;
 use kubernetes::pod_from_yaml;
 use node_helper::{Kind, Outcome};
+use planner::RefusalId;
 
 use super::manifest::Manifest;
 use super::names;

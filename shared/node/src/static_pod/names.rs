@@ -30,7 +30,7 @@ pub(crate) fn active_manifest_path(file: &str) -> String {
 
 /// The manifest while the member is stopped.
 pub fn stopped_manifest_path() -> String {
-    diagnosis::recovery::STOPPED_MANIFEST.to_owned()
+    model::STOPPED_MANIFEST.to_owned()
 }
 
 /// The new manifest before it is moved to the kubelet's directory.

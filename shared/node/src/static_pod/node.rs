@@ -6,7 +6,8 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use diagnosis::model::{Refusal, RefusalId, Version};
+use model::Version;
+use planner::{Refusal, RefusalId};
 
 use super::manifest::{HostPaths, Manifest};
 use super::manifest_files::{self, Manifests};

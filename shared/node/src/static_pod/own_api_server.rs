@@ -7,9 +7,10 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use cli::system::machine_name;
-use diagnosis::model::{EtcdConfig, NodeObservation, RefusalId};
 use kube::config::Kubeconfig;
 use kubernetes::pod_from_yaml;
+use model::{EtcdConfig, NodeObservation};
+use planner::RefusalId;
 use url::Url;
 
 use crate::view::Obstacle;

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use diagnosis::model::NodeObservation;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::Api;
 use kubernetes::helper_pod::{remove_for_run, with_retries};
 use kubernetes::pods::{ContainerRef, log_with_previous};
 use kubernetes::{EtcdPod, KubeError, KubeTarget, etcd_pod};
+use model::NodeObservation;
 
 use super::own_api_server::{self, ApiServers};
 use crate::view::Obstacle;

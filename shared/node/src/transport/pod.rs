@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base::error::{Explain as _, ShownError};
-use diagnosis::model::Refusal;
 use jiff::Timestamp;
 use kubernetes::KubeTarget;
 use kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
 use machine::CommandOutput;
 use node_helper::Outcome;
+use planner::{Refusal, RefusalId};
 
 use super::machine::{DEADLINE, REQUEST_AGENT_ARGS};
 use super::{Connections, HelperRunner, MachineRunner, lock_holders};
@@ -232,9 +232,27 @@ fn is_repeatable(args: &[&str]) -> bool {
     names.all(|name| name.is_some_and(|name| REPEATABLE.contains(name)))
 }
 
+/// Returns the refusal to report if this error occurs before the operation has changed anything.
+fn refusal_id(error: &HelperPodError) -> Option<RefusalId> {
+    match error {
+        HelperPodError::Forbidden { .. } => Some(RefusalId::NoRight),
+        HelperPodError::NotAdmitted { .. } => Some(RefusalId::NotAdmitted),
+        HelperPodError::AlwaysPull { .. } => Some(RefusalId::AlwaysPullImages),
+        HelperPodError::NoImage { .. } => Some(RefusalId::NoHelperImage),
+        HelperPodError::NotStarted { .. }
+        | HelperPodError::NotPickedUp { .. }
+        | HelperPodError::MissingPath { .. } => Some(RefusalId::HelperNotStarted),
+        HelperPodError::Api(_)
+        | HelperPodError::KubeletUnreachable { .. }
+        | HelperPodError::NoResponse { .. }
+        | HelperPodError::NotRemoved { .. }
+        | HelperPodError::Ended { .. } => None,
+    }
+}
+
 impl From<HelperPodError> for NodeError {
     fn from(error: HelperPodError) -> Self {
-        let Some(id) = error.refusal_id() else {
+        let Some(id) = refusal_id(&error) else {
             return Self::Access(Box::new(ShownError::from(error)));
         };
         Refusal::new(id, error.to_string(), error.hint().unwrap_or_default()).into()

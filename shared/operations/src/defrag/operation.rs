@@ -5,16 +5,16 @@
 
 use async_trait::async_trait;
 use base::error::ShownError;
-
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{Contents, MemberId, Observation, Refusal, RefusalId};
 use diagnosis::view::{ClusterView, MemberView, Target};
 use engine::journal::{Outcome, Run};
 use engine::{
     Cluster, Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary, target,
 };
 use futures_util::future::join_all;
+use model::{Contents, MemberId, Observation};
 use node::view::LockHolder;
+use planner::{Refusal, RefusalId};
 
 use super::analysis::Analyze;
 use super::quota::RaiseQuota;

@@ -6,12 +6,13 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use diagnosis::model::{MemberId, RefusalId};
 use engine::journal::Outcome;
 use engine::{Failure, Step, StepId, StepText, refuse};
+use model::MemberId;
 use node::WaitFor;
 use node::quota::Direction;
 use node::view::{NodeView, RuntimeState};
+use planner::RefusalId;
 
 use super::Defrag;
 use super::quota_record::{Change, Voter};

@@ -3,13 +3,13 @@
 //! Checks a member's node before `defrag --quota` restarts it: the member must come back with the same data
 //! and version, and have room for the larger database.
 
-use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::quota::{NodeCapacity, configured_bytes};
 use diagnosis::view::MemberView;
 use engine::target::{self, ResolvedTarget};
 use engine::{Failure, refuse};
 use node::NodeError;
 use node::view::{NodeView, Obstacle};
+use planner::{Refusal, RefusalId};
 
 use super::Defrag;
 use super::quota_record::{Change, Voter};

@@ -2,10 +2,10 @@
 //! `quota.json`, the file beside the journal from which a quota change is resumed or rolled back.
 
 use base::error::ShownError;
-use diagnosis::model::MemberId;
 use diagnosis::view::{ClusterView, Target};
 use engine::Context;
 use engine::journal::Run;
+use model::MemberId;
 use node::quota::QuotaChange;
 use serde::{Deserialize, Serialize};
 

@@ -6,11 +6,12 @@
 use std::net::{IpAddr, UdpSocket};
 
 use cluster::access::running_servers;
-use diagnosis::model::{Observation, Refusal, RefusalId, Via};
 use diagnosis::quota::DISK_MARGIN_BYTES;
 use diagnosis::view::MemberView;
 use engine::Context;
 use etcd_api::Endpoint;
+use model::{Observation, Via};
+use planner::{Refusal, RefusalId};
 
 use super::report::format_size;
 use crate::nodes;

@@ -7,10 +7,11 @@ use std::time::Instant;
 use async_trait::async_trait;
 use base::error::ShownError;
 use base::retry::Retry;
-use diagnosis::model::{AlarmKind, RefusalId};
 use diagnosis::view::MemberView;
 use engine::journal::Event;
 use engine::{Failure, Step, StepId, StepText, refuse};
+use model::AlarmKind;
+use planner::RefusalId;
 
 use super::Defrag;
 use super::operation::SelectedMember;

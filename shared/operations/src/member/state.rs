@@ -9,11 +9,11 @@
 use std::sync::Arc;
 
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{
-    self, ListedMember, MemberHealth, MemberId, MemberObservation, Observation, ProbeErrorKind,
-    RefusalId,
-};
+use diagnosis::report::MemberHealth;
 use diagnosis::rules::Commands;
+use model::{self, ListedMember, MemberId, MemberObservation, Observation, ProbeErrorKind};
+use planner::RefusalId;
+
 pub use diagnosis::view::Target;
 use diagnosis::view::{ClusterView, MemberView, Responder};
 use rustls::client::danger::ServerCertVerifier;

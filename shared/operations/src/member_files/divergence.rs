@@ -5,13 +5,13 @@
 
 use std::rc::Rc;
 
-use diagnosis::model::{ListedMember, MemberId, Observation};
-use diagnosis::recovery::{count_unreplicated_writes, logged_members};
 use diagnosis::view::ClusterView;
 use engine::Context;
 use engine::target::ResolvedTarget;
 use etcd_files::{ChangeKind, EntryKind, WalHistory};
+use model::{ListedMember, MemberId, Observation};
 use node::{DataPaths, MemberManager};
+use recovery::{count_unreplicated_writes, logged_members};
 
 use super::files::{CopyDirectory, MemberFiles, NodeCheck, read_history, to_listed_member};
 use super::workspace::Workspace;

@@ -10,8 +10,6 @@ use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
 use cli::system::{Lock, create_private_dir, private_file};
-use diagnosis::model::{ListedMember, MemberId};
-use diagnosis::recovery::AppliedState;
 use engine::Context;
 use etcd_files::{
     CheckOptions, DatabaseSummary, LogSummary, MemberSummary, WalHistory, parse_segment_name,
@@ -19,6 +17,8 @@ use etcd_files::{
 };
 use indicatif::ProgressBar;
 use machine::Metadata;
+use model::{ListedMember, MemberId};
+use recovery::AppliedState;
 
 use super::workspace::Workspace;
 

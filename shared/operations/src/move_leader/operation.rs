@@ -7,7 +7,6 @@ use std::time::Duration;
 use async_trait::async_trait;
 use base::error::ShownError;
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{Observation, Probe, ProbeErrorKind, Refusal, RefusalId};
 use diagnosis::view::{ClusterView, MemberView, Target};
 use engine::journal::{Event, Journal, Outcome, Run, is_in_use, load_runs};
 use engine::{
@@ -15,7 +14,9 @@ use engine::{
     target,
 };
 use jiff::Timestamp;
+use model::{Observation, Probe, ProbeErrorKind};
 use node::view::LockHolder;
+use planner::{Refusal, RefusalId};
 use serde_json::json;
 
 use super::transfer::{TransferRecord, TransferStep, describe_removed_voters};

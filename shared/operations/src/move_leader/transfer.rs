@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use diagnosis::model::{MemberId, Refusal, RefusalId};
 use diagnosis::view::{ClusterView, MemberView};
 use engine::journal::Run;
 use engine::{Failure, Step, StepId, StepText};
+use model::MemberId;
+use planner::{Refusal, RefusalId};
 use serde::{Deserialize, Serialize};
 
 use super::LeadershipTransfer;

@@ -12,12 +12,12 @@ use base::human::{controls_terminal, human_bytes, pluralize};
 use base::shell::quote;
 use cli::system::free_bytes;
 use diagnosis::distributions::rancher::reset::restore_steps;
-use diagnosis::model::{Refusal, RefusalId};
-use diagnosis::recovery::Evidence;
 use etcd_files::DatabaseSummary;
 use jiff::Timestamp;
 use machine::Metadata;
 use node::DataPaths;
+use planner::{Refusal, RefusalId};
+use recovery::Evidence;
 
 use super::Recovery;
 use super::distributions::has_own_procedure;

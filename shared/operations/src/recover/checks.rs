@@ -7,10 +7,11 @@
 use base::human::human_bytes;
 use base::shell::quote;
 use diagnosis::blockers::would_fail;
-use diagnosis::model::{Refusal, RefusalId, Version};
-use diagnosis::recovery::{Evidence, Source};
 use diagnosis::view::ClusterView;
 use engine::{Failure, refuse};
+use model::Version;
+use planner::{Refusal, RefusalId};
+use recovery::{Evidence, Source};
 
 use super::Recovery;
 use super::member::{Member, Node};

@@ -4,6 +4,7 @@
 //! recover their clusters, and gives the distribution's own procedure instead.
 
 use cluster::access::DiscoveredNode;
+use diagnosis::distributions::HasProcedures as _;
 use etcd_api::Endpoint;
 use machine::systemd::{RancherServer, SettingSource, Unit};
 
@@ -11,9 +12,10 @@ pub(crate) use diagnosis::distributions::rancher::reset::Server;
 use diagnosis::distributions::rancher::reset::{
     self, ETCD_DATA_PATH, ETCD_MANIFEST_PATH, JOIN_CONFIG,
 };
-use diagnosis::model::{Observation, Refusal, RefusalId, Remedy};
-use diagnosis::recovery::Evidence;
 use diagnosis::view::Target;
+use model::Observation;
+use planner::{Refusal, RefusalId, Remedy};
+use recovery::Evidence;
 
 pub(crate) fn has_own_procedure(observation: &Observation) -> bool {
     observation.procedures().recovery().is_some()

@@ -7,18 +7,15 @@
 use base::error::ShownError;
 use base::human::human_bytes;
 use cli::system::free_bytes;
-use diagnosis::model::{
-    ClusterId, ListSource, ListedMember, MemberId, ProcessState, Refusal, RefusalId, Version,
-};
-use diagnosis::recovery::{
-    AppliedState, DatabaseFacts, Evidence, LogFacts, MemberFacts, Presence, Survey, has_quorum,
-};
-use diagnosis::releases::IGNORES_SNAPSHOT_FILES;
-use diagnosis::view::{ClusterView, Target};
+use diagnosis::view::{ClusterView, Target, has_quorum};
 use engine::{Failure, refuse};
 use etcd_files::{AlarmKind, DatabaseSummary, Ending, Identity, LogSummary};
 use futures_util::future::try_join_all;
+use model::releases::IGNORES_SNAPSHOT_FILES;
+use model::{ClusterId, ListSource, ListedMember, MemberId, ProcessState, Version};
 use node::view::RuntimeState;
+use planner::{Refusal, RefusalId};
+use recovery::{AppliedState, DatabaseFacts, Evidence, LogFacts, MemberFacts, Presence, Survey};
 
 use super::Recovery;
 use super::member::{Member, with_advertised_urls};

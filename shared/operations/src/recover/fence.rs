@@ -5,12 +5,13 @@
 //! A recovery stops each member through its node, over ssh or Docker. A member is "unreached" if
 //! there is no such access. It cannot be stopped, so it must already be down.
 
-use diagnosis::model::{ProbeErrorKind, Refusal, RefusalId};
-use diagnosis::recovery::{Evidence, has_quorum};
-use diagnosis::view::ClusterView;
+use diagnosis::view::{ClusterView, has_quorum};
 use engine::{Failure, refuse};
 use etcd_api::Endpoint;
 use futures_util::future::join_all;
+use model::ProbeErrorKind;
+use planner::{Refusal, RefusalId};
+use recovery::Evidence;
 
 use super::Recovery;
 use super::member::Member;

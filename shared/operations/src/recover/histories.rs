@@ -5,9 +5,9 @@
 //! running members whose data is not known to differ. A *position* is an index into `Recovery::members`.
 
 use base::shell::quote;
-use diagnosis::model::{Refusal, RefusalId};
-use diagnosis::recovery::{Evidence, choices};
 use diagnosis::view::{ClusterView, History};
+use planner::{Refusal, RefusalId};
+use recovery::{Evidence, choices};
 
 use super::Recovery;
 use super::member::Member;

@@ -9,17 +9,17 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use base::error::ShownError;
-use diagnosis::model::{AlarmKind, Observation, RefusalId};
-use diagnosis::recovery::{Loss, REVISION_BUMP, Uncertainty};
 use engine::journal::{Event, Run, load_runs};
-use engine::lock;
 use engine::run::execute;
-use engine::{Cluster, Failure};
+use engine::{Cluster, Failure, lock};
 use etcd_api::{Endpoint, EtcdClient};
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
+use model::{AlarmKind, Observation, REVISION_BUMP};
 use node::MemberDefinition;
 use node::view::RuntimeState;
+use planner::RefusalId;
+use recovery::{Loss, Uncertainty};
 
 use super::Recovery;
 use super::member::{Member, Node};

@@ -6,11 +6,10 @@ use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use base::shell::quote;
-use diagnosis::model::ListedMember;
-use diagnosis::view::quorum_size;
 use engine::Failure;
 use engine::journal::{Event, Outcome, load_runs};
 use etcd_api::EtcdClient;
+use model::{ListedMember, quorum_size};
 use node::JoinSettings;
 
 use super::Recovery;

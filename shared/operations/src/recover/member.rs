@@ -6,20 +6,20 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use base::error::ShownError;
-use diagnosis::model::{
-    ListedMember, MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation,
-    Refusal, RefusalId, Version,
-};
 use diagnosis::view::Target;
 use engine::target;
 use etcd_api::Endpoint;
 use machine::Machine;
+use model::{
+    ListedMember, MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation,
+    Version,
+};
 use node::view::{NodeView, RuntimeState};
 use node::{DataPaths, MemberManager, NodeRequest, OpenOutcome};
+use planner::{Refusal, RefusalId};
 
-use super::Recovery;
-use super::distributions;
 use super::record::MemberRecord;
+use super::{Recovery, distributions};
 use crate::member_files::files::MemberFiles;
 use crate::member_files::workspace::Workspace;
 

@@ -8,11 +8,12 @@
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use diagnosis::model::{Observation, Refusal};
-use diagnosis::recovery::Source;
 use engine::journal::Outcome;
 use engine::{Context, Failure, Operation, Report, Step, StepId, StepText, Steps, Summary};
 use etcd_files::DatabaseSummary;
+use model::Observation;
+use planner::Refusal;
+use recovery::Source;
 use salvage::Salvage;
 
 use super::member::Member;

@@ -6,11 +6,11 @@
 
 use base::error::ShownError;
 use base::shell::quote;
-use diagnosis::model::Refusal;
-use diagnosis::recovery::has_quorum;
+use diagnosis::view::has_quorum;
 use engine::journal::{Run, load_runs};
 use engine::{Failure, Options, StepId, refuse};
 use node::view::LockHolder;
+use planner::Refusal;
 
 use super::Recovery;
 use super::member::Node;

@@ -7,19 +7,19 @@
 
 use base::error::ShownError;
 use diagnosis::blockers::CLUSTER_API_DIRECTORY;
-use diagnosis::model::{ClusterId, Distribution, ProcessState, Refusal, RefusalId, Version};
-use diagnosis::recovery::{
-    BaseData, Candidate, Evidence, Loss, Presence, Role, Source, moved_manifest_hint,
-    start_command, static_pod_start_command,
+use diagnosis::procedures::static_pod::{
+    moved_manifest_hint, start_command, static_pod_start_command,
 };
 use engine::{Failure, refuse};
 use etcd_files::DatabaseSummary;
+use model::{ClusterId, Distribution, ProcessState, Version};
+use planner::{Refusal, RefusalId};
+use recovery::{BaseData, Candidate, Evidence, Loss, Presence, Role, Source};
 
-use super::Recovery;
-use super::distributions;
 use super::member::{Member, Node};
 use super::programs::{Programs, ReplayRequirements};
 use super::record::Salvaged;
+use super::{Recovery, distributions};
 use crate::member_files::files::state_if_sound;
 
 /// The planned source, members and expected result of a recovery, or the reasons to refuse it.

@@ -7,11 +7,12 @@ use std::io;
 use std::path::Path;
 
 use base::error::ShownError;
-use diagnosis::model::{EtcdConfig, Refusal, RefusalId, Version};
-use diagnosis::releases::FORCE_PANICS_ON_LEARNER;
 use engine::{Failure, refuse};
 use machine::{CommandOutput, HELPER_INPUT};
+use model::releases::FORCE_PANICS_ON_LEARNER;
+use model::{EtcdConfig, Version};
 use node::{fatal_line, log_message};
+use planner::{Refusal, RefusalId};
 use salvage::MinorVersion;
 use tokio::sync::Mutex;
 

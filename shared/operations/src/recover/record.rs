@@ -5,11 +5,11 @@
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
-use diagnosis::model::ClusterId;
-use diagnosis::recovery::{Loss, Role};
 use diagnosis::view::Target;
 use engine::StepId;
 use jiff::Timestamp;
+use model::ClusterId;
+use recovery::{Loss, Role};
 use serde::{Deserialize, Serialize};
 
 pub(super) const FILE: &str = "recovery.json";

@@ -10,12 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::error::ShownError;
-use diagnosis::model::ProbeErrorKind;
-use diagnosis::recovery::{AppliedState, BaseData, Source};
 use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError, Stream, StreamFactory, async_trait};
 use etcd_files::{ChangeKind, DatabaseSummary};
 use indicatif::ProgressBar;
 use machine::{Machine, Socket};
+use model::ProbeErrorKind;
+use recovery::{AppliedState, BaseData, Source};
 use salvage::{
     FIRST_VERSION_WITH_PASSWORD_HASHES, MinorVersion, REPLAY_FLAGS, REPLAY_SOCKET, STAGED_DATABASE,
 };

@@ -7,9 +7,9 @@ use base::error::ShownError;
 use base::human::pluralize;
 use cli::output::Style;
 use diagnosis::blockers::CLUSTER_API_WARNING;
-use diagnosis::recovery::{Candidate, Lineage, Loss, Role};
 use engine::journal::Outcome;
 use engine::{Report, Summary, Table};
+use recovery::{Candidate, Lineage, Loss, Role};
 use serde_json::json;
 
 use super::Recovery;

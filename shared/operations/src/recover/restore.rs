@@ -11,9 +11,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
-use diagnosis::model::ClusterId;
-use diagnosis::recovery::{BaseData, REVISION_BUMP, Source};
 use etcd_files::DatabaseSummary;
+use model::{ClusterId, REVISION_BUMP};
+use recovery::{BaseData, Source};
 use salvage::{STAGED_DATABASE, write_bumped_snapshot};
 
 use super::Recovery;

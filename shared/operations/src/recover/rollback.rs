@@ -8,10 +8,10 @@
 
 use base::error::ShownError;
 use base::shell::quote;
-use diagnosis::model::{Refusal, RefusalId};
 use engine::{Failure, StepId, refuse, stamp};
 use jiff::{SignedDuration, Timestamp};
 use node::view::RuntimeState;
+use planner::{Refusal, RefusalId};
 
 use super::Recovery;
 use super::member::Member;

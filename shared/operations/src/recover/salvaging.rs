@@ -6,9 +6,9 @@
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
-use diagnosis::model::{Refusal, RefusalId};
-use diagnosis::recovery::{Evidence, Lineage, SalvageFacts};
 use engine::{Failure, refuse};
+use planner::{Refusal, RefusalId};
+use recovery::{Evidence, Lineage, SalvageFacts};
 use salvage::{
     Options, ProgressCallback, Replay, STAGED_DATABASE, STAGED_LOG, Salvage, SalvageCompleteness,
     SalvageError, Summary,

@@ -7,8 +7,6 @@
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
-use diagnosis::model::{Refusal, RefusalId};
-use diagnosis::recovery::{AppliedState, BaseData, Loss};
 use diagnosis::view::ClusterView;
 use engine::journal::{Event, Journal, load_definition};
 use engine::{Failure, StepId, refuse};
@@ -16,6 +14,8 @@ use etcd_api::EtcdClient;
 use futures_util::future::join_all;
 use node::view::RuntimeState;
 use node::{JoinSettings, MemberDefinition};
+use planner::{Refusal, RefusalId};
+use recovery::{AppliedState, BaseData, Loss};
 
 use super::Recovery;
 use super::member::{Member, Node};

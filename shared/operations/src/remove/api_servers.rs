@@ -3,10 +3,11 @@
 //! Finds the API servers that use the member being removed, and whether one of them is the
 //! control-plane endpoint, the address at which all nodes and users reach the Kubernetes API.
 
-use diagnosis::model::{ApiServer, EtcdConfig, NodeObservation, Observation, Refusal, RefusalId};
 use engine::Context;
 use etcd_api::Endpoint;
 use etcd_api::wire::RangeRequest;
+use model::{ApiServer, EtcdConfig, NodeObservation, Observation};
+use planner::{Refusal, RefusalId};
 
 use super::Removal;
 use crate::steps::ClusterOperation as _;

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use diagnosis::blockers::{CLUSTER_API_DIRECTORY, Candidate, MachineAccess};
-use diagnosis::model::Observation;
 use diagnosis::view::{ClusterView, Target};
 use engine::journal::{Run, load_definition};
 use engine::target::{self, ResolvedTarget};
 use engine::{Context, Environment, Kind, StepId};
+use model::Observation;
 use node::NodeRequest;
 use node::view::{NodeView, RuntimeState};
 use serde::{Deserialize, Serialize};

@@ -5,11 +5,12 @@
 use async_trait::async_trait;
 use base::error::ShownError;
 use diagnosis::blockers::{Candidate, MachineAccess, cluster_api_refusal};
-use diagnosis::model::{ApiServer, ListSource, MemberId, Refusal, RefusalId};
 use engine::journal::Outcome;
 use engine::{Context, Failure, Operation, Report, Step, StepId, StepText, Steps, Summary};
+use model::{ApiServer, ListSource, MemberId};
 use node::view::NodeView;
 use node::{JoinSettings, MemberDefinition};
+use planner::{Refusal, RefusalId};
 
 use super::api_servers::ApiClients;
 use super::open::Record;

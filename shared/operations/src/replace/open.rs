@@ -10,15 +10,18 @@ use std::time::Duration;
 use base::error::ShownError;
 use base::shell::quote;
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{ClusterId, MemberId, Observation, RefusalId};
 use diagnosis::view::{ClusterView, Target};
 use engine::journal::{Event, Journal, Outcome, Run, is_in_use, load_definition, load_runs};
 use engine::target::{self, ResolvedTarget};
 use engine::{Cluster, Context, Environment, Kind, Options, StepId, stamp};
 use jiff::Timestamp;
+use model::{ClusterId, MemberId, Observation};
 use node::view::LockHolder;
-use node::{MemberDefinition, MemberManager, NodeRequest, OpenOutcome, RunRecord};
-use node::{RESCUE_AFTER, RESCUE_BEFORE};
+use node::{
+    MemberDefinition, MemberManager, NodeRequest, OpenOutcome, RESCUE_AFTER, RESCUE_BEFORE,
+    RunRecord,
+};
+use planner::RefusalId;
 
 use super::Replacement;
 use crate::Continuation;

@@ -7,13 +7,14 @@ use std::rc::Rc;
 use async_trait::async_trait;
 use base::error::ShownError;
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{MemberId, Refusal};
 use diagnosis::view::MemberView;
 use engine::journal::{Event, Outcome};
 use engine::{Context, Failure, Operation, Report, StepId, Steps, Summary};
 use jiff::Timestamp;
+use model::MemberId;
 use node::view::NodeView;
 use node::{JoinSettings, MemberDefinition, MemberManager, RunRecord};
+use planner::Refusal;
 
 use super::join::{Add, Recreate, Wait};
 use super::verify::Verify;

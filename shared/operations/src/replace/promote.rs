@@ -5,15 +5,16 @@
 use async_trait::async_trait;
 use base::error::ShownError;
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{MemberId, Observation, Refusal, RefusalId};
-use diagnosis::releases::UNSAFE_LEARNERS;
 use diagnosis::view::{ClusterView, MemberView, Target};
 use engine::journal::{Outcome, Run};
 use engine::{
     Cluster, Context, Environment, Failure, Kind, Operation, Report, Step, StepId, StepText, Steps,
     Summary,
 };
+use model::releases::UNSAFE_LEARNERS;
+use model::{MemberId, Observation};
 use node::view::LockHolder;
+use planner::{Refusal, RefusalId};
 use serde_json::json;
 
 use super::verify::new_voter_error;

@@ -3,10 +3,10 @@
 //! Builds the plan summary and the final report of a replacement.
 
 use diagnosis::blockers::CLUSTER_API_WARNING;
-use diagnosis::model::RefusalId;
 use diagnosis::view::{labels, tolerance};
 use engine::journal::Outcome;
 use engine::{Report, Summary};
+use planner::RefusalId;
 use serde_json::json;
 
 use super::Replacement;

@@ -7,9 +7,10 @@
 //! old member can be *restored* from that definition. Afterwards, the new one can only be *withdrawn*:
 //! stopped and removed.
 
-use diagnosis::model::{ListSource, Refusal, RefusalId};
 use engine::journal::Outcome;
 use engine::{Failure, StepId, refuse};
+use model::ListSource;
+use planner::{Refusal, RefusalId};
 
 use super::Replacement;
 use crate::steps::{ClusterOperation as _, MemberOperation as _, remove_member};

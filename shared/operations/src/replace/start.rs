@@ -3,11 +3,11 @@
 //! Maps the state of a member's list entry and process to the first step of its replacement. The
 //! result appears in the JSON plan and in the generated reference.
 
-use diagnosis::model::RefusalId;
+use engine::StepId;
+use planner::RefusalId;
 use serde::Serialize;
 
 use crate::member::state::{EntryState, ProcessState};
-use engine::StepId;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]

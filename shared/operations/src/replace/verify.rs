@@ -5,9 +5,9 @@
 use async_trait::async_trait;
 use base::error::ShownError;
 use diagnosis::blockers::Candidate;
-use diagnosis::model::RefusalId;
 use diagnosis::view::ClusterView;
 use engine::{Failure, Options, Step, StepId, StepText};
+use planner::RefusalId;
 
 use super::{Replacement, api_server};
 use crate::member::state::TargetState;

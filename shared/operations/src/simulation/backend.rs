@@ -14,10 +14,10 @@ use base::error::ShownError;
 use cli::output::Printer;
 use cluster::access::args::AccessArgs;
 use cluster::access::{self, Access, Settings, SourceResult};
-use diagnosis::model::{AccessReport, ProcessObservation, ProcessState, Via};
 use engine::journal::JOURNAL_FILE;
 use engine::{Backend, Environment, Options};
 use etcd_api::Endpoint;
+use model::{AccessReport, ProcessObservation, ProcessState, Via};
 use node::{MemberManager, NodeRequest, OpenOutcome};
 use tokio::sync::Notify;
 

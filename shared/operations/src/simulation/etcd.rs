@@ -6,10 +6,9 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use diagnosis::model::{AlarmKind, ListedMember, MemberId};
-use diagnosis::recovery::REVISION_BUMP;
 use engine::lock::KEY as LOCK_KEY;
 use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory, wire};
+use model::{AlarmKind, ListedMember, MemberId, REVISION_BUMP};
 use prost::Message;
 
 use super::world::{CLIENT_PORT, RESTORED_CLUSTER, SNAPSHOT};

@@ -3,8 +3,8 @@
 //! The incidents (initial cluster states) of each operation. A new [`Kind`] does not compile without one.
 
 use base::error::ShownError;
-use diagnosis::model::{Alarm, AlarmKind};
 use engine::{Environment, Kind};
+use model::{Alarm, AlarmKind};
 
 use super::World;
 use super::world::{Node, SNAPSHOT};

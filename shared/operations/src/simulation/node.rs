@@ -6,9 +6,9 @@ use std::io;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use diagnosis::model::{MemberId, Version};
 use etcd_api::Stream;
 use machine::{CommandOutput, Machine, Metadata, Socket};
+use model::{MemberId, Version};
 use node::quota::{Direction, FileEdit, QuotaChange, QuotaPlan};
 use node::view::{DataView, LockHolder, NodeView, RuntimeState, WalIdentity};
 use node::{

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use diagnosis::model::{Alarm, ClusterId, EtcdConfig, ListedMember, MemberId};
+use model::{Alarm, ClusterId, EtcdConfig, ListedMember, MemberId};
 use node::RunRecord;
 use node::view::{LockHolder, WalIdentity};
 

@@ -9,10 +9,11 @@ mod snapshot;
 use async_trait::async_trait;
 use base::shell::quote;
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{MemberId, Refusal, RefusalId};
 use engine::{Context, Failure, Operation, StepId};
+use model::MemberId;
 use node::view::{NodeView, RuntimeState};
 use node::{JoinSettings, MemberDefinition, RunRecord};
+use planner::{Refusal, RefusalId};
 
 pub(crate) use prepare::{Lock, MoveLeader, Observe, Save};
 #[cfg(test)]

@@ -6,12 +6,12 @@
 use std::rc::Rc;
 
 use async_trait::async_trait;
-use diagnosis::model::MemberId;
 use diagnosis::view::MemberView;
 use engine::journal::{Event, Outcome, Run, load_definition, load_runs};
 use engine::lock::KEY;
 use engine::{Failure, Step, StepId, StepText};
 use jiff::{SignedDuration, Timestamp};
+use model::MemberId;
 use node::{MemberDefinition, MemberManager, NodeStep};
 
 use super::{ClusterOperation, MemberOperation};

@@ -7,10 +7,10 @@
 use std::rc::Rc;
 
 use async_trait::async_trait;
-use diagnosis::model::{Alarm, AlarmKind, MemberId};
 use diagnosis::view::ClusterView;
 use engine::journal::Event;
 use engine::{Context, Failure, Step, StepId, StepText};
+use model::{Alarm, AlarmKind, MemberId};
 use node::view::{NodeView, RuntimeState};
 use node::{MemberManager, NodeStep};
 

@@ -11,11 +11,11 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use base::shell::quote;
 use cli::system::{create_private_dir, free_bytes, private_file, sync_dir};
-use diagnosis::model::{Refusal, RefusalId};
 use engine::journal::Event;
 use engine::{Context, Failure, Step, StepId, StepText, refuse};
 use etcd_api::EtcdClient;
 use etcd_files::{DbReport, SnapshotSum, SnapshotVerifier, Verdict, check_streamed};
+use planner::{Refusal, RefusalId};
 use tokio::sync::mpsc;
 
 use super::ClusterOperation;

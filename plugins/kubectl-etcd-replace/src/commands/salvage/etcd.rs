@@ -8,7 +8,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use base::error::ShownError;
-use diagnosis::model::Version;
+use model::Version;
 use operations::recover::{etcd_download, parse_version_output};
 use salvage::{MinorVersion, REPLAY_FLAGS, STAGED_DATABASE, Salvage, is_replay_finished};
 

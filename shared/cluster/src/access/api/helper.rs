@@ -7,11 +7,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use base::error::ShownError;
-use diagnosis::model::{Distribution, ManifestFolder, NodeObservation};
 use kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
 use kubernetes::model::EtcdDeployment;
 use kubernetes::{ApiDiscovery, EtcdPod, KubeTarget};
 use machine::Machine;
+use model::{Distribution, ManifestFolder, NodeObservation};
 use net::{Pem, TlsMaterial};
 use tokio::time::timeout;
 

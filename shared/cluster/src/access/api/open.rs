@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::error::ShownError;
-use diagnosis::model::{Distribution, ManifestFolder, Via};
 use etcd_api::StreamFactory;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use kubernetes::model::{EtcdDeployment, Placement};
 use kubernetes::{ApiDiscovery, EtcdPod, KubeTarget};
+use model::{Distribution, ManifestFolder, Via};
 use net::TlsMaterial;
 
 use super::certificates::{self, ReadError};

@@ -5,9 +5,9 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use diagnosis::model::{LogTail, Probe, ProbeErrorKind, ProcessObservation, ProcessState};
 use kubernetes::pods::{log_tail, log_with_previous, pod_events};
 use kubernetes::{EtcdPod, KubeTarget};
+use model::{LogTail, Probe, ProbeErrorKind, ProcessObservation, ProcessState};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 

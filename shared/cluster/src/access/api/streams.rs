@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use diagnosis::model::{Distribution, KubernetesObservation};
 use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory};
 use kubernetes::helper_pod::HelperPod;
 use kubernetes::pods::port_forward;
 use kubernetes::{ApiDiscovery, KubeTarget};
+use model::{Distribution, KubernetesObservation};
 
 /// The time that the API server and a busy kubelet need to open a session.
 const PORT_FORWARD_OVERHEAD: Duration = Duration::from_secs(4);
@@ -109,7 +109,7 @@ pub(super) fn has_kubeadm_static_pods(observation: &KubernetesObservation) -> bo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use diagnosis::model::{EtcdDeploymentSummary, NodeObservation};
+    use model::{EtcdDeploymentSummary, NodeObservation};
 
     /// A member that is being replaced has no pod for a while, and is reached once it has one again.
     #[test]

@@ -4,7 +4,7 @@
 
 use base::shell::quote;
 use clap::ValueEnum;
-use diagnosis::model::Via;
+use model::Via;
 
 use super::{DockerArgs, EtcdArgs, KubeArgs, SshArg};
 

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use diagnosis::model::MetricSample;
 use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory};
 use machine::{Machine, Socket};
+use model::MetricSample;
 
 use super::Installation;
 
@@ -140,7 +140,7 @@ impl StreamFactory for DiscoveredNodes {
 }
 
 /// Returns the member name and, if a peer URL is configured, the hosts of its peer and client URLs.
-pub(crate) fn advertised_names(config: &diagnosis::model::EtcdConfig) -> Vec<String> {
+pub(crate) fn advertised_names(config: &model::EtcdConfig) -> Vec<String> {
     let Some(peer_urls) = config.get("initial-advertise-peer-urls") else {
         return config.get("name").map(str::to_owned).into_iter().collect();
     };

@@ -3,10 +3,10 @@
 //! Describes the etcd that is installed on a machine, and reads its client certificates.
 
 use base::error::ShownError;
-use diagnosis::model::{Distribution, EtcdConfig};
 use etcd_api::Endpoint;
 use etcd_api::config::endpoints_from_config;
 use machine::Machine;
+use model::{Distribution, EtcdConfig};
 use net::{Pem, TlsError, TlsMaterial};
 
 /// How etcd is set up on one machine.

@@ -5,10 +5,10 @@
 use std::sync::Arc;
 
 use base::error::ShownError;
-use diagnosis::model::{
+use etcd_api::{Dialer, Endpoint, StreamFactory};
+use model::{
     AccessReport, KubernetesObservation, ListedMember, ManifestFolder, ProcessObservation,
 };
-use etcd_api::{Dialer, Endpoint, StreamFactory};
 use net::{TlsMaterial, client_config};
 use tokio::sync::mpsc;
 

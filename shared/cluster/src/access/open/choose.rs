@@ -3,7 +3,7 @@
 //! Chooses the access method from the flags, the environment and the available files.
 
 use base::error::ShownError;
-use diagnosis::model::Via;
+use model::Via;
 
 use crate::access::Origin;
 

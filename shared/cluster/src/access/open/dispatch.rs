@@ -5,9 +5,9 @@
 use std::sync::Arc;
 
 use base::error::ShownError;
-use diagnosis::model::Via;
 use futures_util::future::LocalBoxFuture;
 use kubernetes::{KubeError, KubeLogin, current_context};
+use model::Via;
 
 use super::Access;
 use super::choose::{MethodInputs, choose};

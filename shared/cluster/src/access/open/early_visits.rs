@@ -6,8 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use diagnosis::model::ProcessState;
-use diagnosis::view::quorum_size;
+use model::{ProcessState, quorum_size};
 use net::TlsMaterial;
 
 use super::opener::Opener;

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use diagnosis::model::KubernetesObservation;
 use kubernetes::{ApiDiscovery, KubeError, KubeLogin, KubeTarget, is_up_without_etcd, observe};
+use model::KubernetesObservation;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};

@@ -7,8 +7,8 @@
 use std::sync::Arc;
 
 use base::error::ShownError;
-use diagnosis::model::{Distribution, ProcessObservation, Via};
 use machine::Machine;
+use model::{Distribution, ProcessObservation, Via};
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
@@ -143,7 +143,7 @@ impl Opener {
                 if node_survey.endpoints.is_empty() && node_survey.engine_failure.is_none() {
                     let error = ShownError::unknown(format!("no etcd was found on {source_url}"))
                         .with_hint("name a node that runs etcd, usually a control-plane node")
-                        .with_hint(diagnosis::recovery::moved_manifest_hint());
+                        .with_hint(diagnosis::procedures::static_pod::moved_manifest_hint());
                     process_results.push(SourceResult::Missing { source_url, error });
                 }
                 reached_hosts.push(visit.destination.host);

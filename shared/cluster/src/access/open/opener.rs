@@ -7,9 +7,9 @@
 use std::sync::Arc;
 
 use base::error::ShownError;
-use diagnosis::model::{AccessReport, ProcessObservation, Via};
 use etcd_api::{Endpoint, StreamFactory};
 use kubernetes::CurrentContext;
+use model::{AccessReport, ProcessObservation, Via};
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use diagnosis::model::{ClusterId, ListedMember, Observation};
 use etcd_api::Endpoint;
 use etcetera::BaseStrategy as _;
 use jiff::Timestamp;
 use kubernetes::CurrentContext;
+use model::{ClusterId, ListedMember, Observation};
 use net::{TlsMaterial, fingerprint};
 use serde::{Deserialize, Serialize};
 
@@ -216,7 +216,7 @@ impl TopologyCache {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use diagnosis::model::{AccessReport, ListSource, MemberObservation, OBSERVATION_SCHEMA, Via};
+    use model::{AccessReport, ListSource, MemberObservation, OBSERVATION_SCHEMA, Via};
     use net::Pem;
 
     /// Returns an observation of a one-member cluster at this address.

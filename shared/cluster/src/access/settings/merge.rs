@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use cli::output::Printer;
-use diagnosis::model::Via;
+use model::Via;
 use net::{Pem, TlsMaterial};
 use node_helper::HelperSource;
 

@@ -2,8 +2,8 @@
 
 //! The endpoints and nodes that the user named, each of which the report must account for.
 
-use diagnosis::model::Via;
 use etcd_api::Endpoint;
+use model::Via;
 
 use super::{Origin, Settings};
 

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use diagnosis::model::{CpuLimit, DeviceLoad, DiskWriter, NodeLoad};
+use model::{CpuLimit, DeviceLoad, DiskWriter, NodeLoad};
 
 use super::paths::{Cgroup, CounterPaths};
 

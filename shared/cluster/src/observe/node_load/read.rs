@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use diagnosis::model::{MemberObservation, NodeLoad};
 use machine::Machine;
+use model::{MemberObservation, NodeLoad};
 
 use super::counters::{CounterInterval, Counters};
 use super::paths::{CounterPaths, block_device_directory, cpu_groups, describe_process_owner};

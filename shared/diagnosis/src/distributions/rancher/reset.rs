@@ -7,10 +7,9 @@
 //! server is therefore pointed at the reset one before its data is moved.
 
 use base::shell::{join, quote};
-
-use crate::model::Distribution;
-use crate::recovery::Candidate;
-use crate::script::{bash, chain, indented, step};
+use model::Distribution;
+use planner::script::{bash, chain, indented, step};
+use recovery::Candidate;
 
 pub const RESTORE_IN_RANCHER: &str = "Rancher provisioned these nodes and rewrites their \
     configuration, so do not reset the cluster by hand. Copy every data directory, then restore an \

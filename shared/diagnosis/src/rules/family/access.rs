@@ -2,7 +2,9 @@
 
 //! Rules for problems with this tool's access to etcd, such as wrong endpoints or credentials.
 
-use crate::model::{Evidence, Finding, ListSource, ProbeErrorKind, Severity, Subject, Via};
+use model::{ListSource, ProbeErrorKind, Via};
+
+use crate::report::{Evidence, Finding, Severity, Subject};
 use crate::rules::advice::SSH_USER_HINT;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::labels;

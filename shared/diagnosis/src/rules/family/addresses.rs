@@ -2,9 +2,11 @@
 
 //! Rules for members whose address has changed, or that were restored as separate clusters.
 
-use crate::model::{Finding, Severity, Subject};
+use model::url::is_loopback;
+
+use crate::report::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
-use crate::view::{AddressChange, is_loopback, labels};
+use crate::view::{AddressChange, labels};
 
 pub(crate) const FAMILY: Family = Family {
     name: "addresses",

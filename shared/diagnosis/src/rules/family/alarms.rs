@@ -3,7 +3,10 @@
 //! Rules for etcd's alarms, such as NOSPACE and CORRUPT.
 //! The number added to a [`rank`] only orders the findings within that class. The higher one comes first.
 
-use crate::model::{Alarm, AlarmKind, Finding, RefusalId, Severity, Subject};
+use model::{Alarm, AlarmKind};
+use planner::RefusalId;
+
+use crate::report::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {

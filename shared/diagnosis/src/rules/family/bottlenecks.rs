@@ -7,9 +7,10 @@
 use base::human::pluralize;
 use base::shell::quote;
 use etcd_logs::sanitize;
+use model::{DiskWriter, NodeLoad};
 
 use super::disk;
-use crate::model::{DiskWriter, Finding, NodeLoad, Severity};
+use crate::report::{Finding, Severity};
 use crate::rules::latency::{
     ELECTIONS_METRIC, Latency, SLOW_FSYNC_SECONDS, format_duration, format_percent,
     format_throughput, logged_within,

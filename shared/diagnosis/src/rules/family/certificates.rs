@@ -2,9 +2,11 @@
 
 //! Rules for a certificate's issuer, addresses and key usage. The `expiry` module checks its dates.
 
-use crate::model::{CertificateFacts, Finding, ProcessState, Severity, TlsObservation};
+use model::url::host;
+use model::{CertificateFacts, ProcessState, TlsObservation};
+
+use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
-use crate::view::host;
 
 pub(crate) const FAMILY: Family = Family {
     name: "certificates",

@@ -2,7 +2,7 @@
 
 //! The rule for a member whose clock differs from those of the other members.
 
-use crate::model::{Finding, Severity};
+use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {

@@ -3,7 +3,9 @@
 //! Rules that compare the members' data, leaders, raft terms and progress. A member's findings are merged
 //! into the one with the highest `rank`, and an offset only orders the rules of one level.
 
-use crate::model::{Finding, Severity, Status, Subject};
+use model::Status;
+
+use crate::report::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::{group_labels_by, labels};
 

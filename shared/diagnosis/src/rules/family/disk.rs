@@ -2,7 +2,9 @@
 
 //! Rules for a slow or full disk. An offset such as `+ 5` only orders the rules within a level of [`rank`].
 
-use crate::model::{Finding, Metrics, Severity};
+use model::Metrics;
+
+use crate::report::{Finding, Severity};
 use crate::rules::histogram::{Window, p99, window};
 use crate::rules::latency::{COMMIT_METRIC, FSYNC_METRIC};
 use crate::rules::past_slowness::check_each_period;

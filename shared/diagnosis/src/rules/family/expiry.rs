@@ -4,11 +4,9 @@
 
 use base::human::pluralize;
 use jiff::Timestamp;
+use model::{CertificateFacts, CertificateFile, CertificateRole, ProbeErrorKind, ProcessState};
 
-use crate::model::{
-    CertificateFacts, CertificateFile, CertificateRole, Finding, ProbeErrorKind, ProcessState,
-    Severity,
-};
+use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {

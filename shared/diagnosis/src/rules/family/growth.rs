@@ -5,9 +5,10 @@
 //! `earlier` is the previous check's sample, which gives the long-term trend.
 
 use base::human::{human_bytes, pluralize};
+use model::MetricSample;
 
 use super::space::is_quota_guessed;
-use crate::model::{Finding, MetricSample, Severity, Subject};
+use crate::report::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
@@ -266,8 +267,8 @@ fn format_duration(seconds: f64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Metrics, Observation};
     use crate::testing::{answered, cluster, findings, now};
+    use model::{Metrics, Observation};
 
     /// A cluster with these rates, whose last compaction was `age` seconds ago.
     fn growing_cluster(bytes: f64, new_keys: f64, age: f64) -> Observation {

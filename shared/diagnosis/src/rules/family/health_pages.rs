@@ -2,7 +2,9 @@
 
 //! Rules for etcd's `/health` and `/readyz` HTTP endpoints.
 
-use crate::model::{Finding, HttpHealth, Probe, Severity};
+use model::{HttpHealth, Probe};
+
+use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {

@@ -5,11 +5,11 @@
 
 use base::human::pluralize;
 use etcd_logs::Finding as LogFinding;
+use model::{ClusterId, ListedMember, ProcessState, ResponseHeader};
+use planner::Choice;
 
 use super::process;
-use crate::model::{
-    Choice, ClusterId, Finding, ListedMember, ProcessState, ResponseHeader, Severity, Subject,
-};
+use crate::report::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, bootstrap_ids, rank};
 use crate::view::health::is_split_off;
 use crate::view::labels;

@@ -3,9 +3,10 @@
 //! Rules that explain why the kubelet keeps stopping an etcd that has not failed.
 
 use etcd_logs::MemberState;
+use model::{KubeletFacts, ProcessObservation, Termination};
 
 use super::process::evidence_source;
-use crate::model::{Finding, KubeletFacts, ProcessObservation, Severity, Termination};
+use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {

@@ -2,7 +2,9 @@
 
 //! Rules for the state of the Kubernetes nodes and of the API server.
 
-use crate::model::{Finding, NodeObservation, Severity, Subject};
+use model::NodeObservation;
+
+use crate::report::{Finding, Severity, Subject};
 use crate::rules::advice::SSH_USER_HINT;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 

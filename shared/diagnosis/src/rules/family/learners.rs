@@ -2,7 +2,10 @@
 
 //! Rules for learners that have not been promoted or are not catching up.
 
-use crate::model::{Choice, Finding, ProcessState, Severity};
+use model::ProcessState;
+use planner::Choice;
+
+use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 use crate::view::learners::{Stall, has_caught_up, leader_index, stall_reason};
 

@@ -2,10 +2,9 @@
 
 //! Rules for flags that were meant for one start and do harm at the next.
 
-use crate::model::{Finding, Severity};
-use crate::rules::{ClusterView, Family, MemberView, Rule, parse_initial_cluster, rank};
-
 use super::process;
+use crate::report::{Finding, Severity};
+use crate::rules::{ClusterView, Family, MemberView, Rule, parse_initial_cluster, rank};
 
 pub(crate) const FAMILY: Family = Family {
     name: "left-over flags",

@@ -3,8 +3,10 @@
 //! Rules for the tests of the peer connections (*links*), which a health check runs from each node if a
 //! member lags. The `slowness` family reports these findings.
 
+use model::{LinkResult, PeerLink};
+
 use super::load::{PEER_SLOW, SLOW_ROUND_TRIP_SECONDS};
-use crate::model::{Finding, LinkResult, PeerLink, Severity};
+use crate::report::{Finding, Severity};
 use crate::rules::latency::{Latency, SLOW_SECONDS, format_duration};
 use crate::rules::{ClusterView, MemberView, Rule, rank};
 

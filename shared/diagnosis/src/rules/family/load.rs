@@ -3,7 +3,9 @@
 //! Rules for the metrics that show overload or network problems. Each rule's `condition` states its
 //! thresholds.
 
-use crate::model::{Finding, Metrics, Severity};
+use model::Metrics;
+
+use crate::report::{Finding, Severity};
 use crate::rules::histogram::{
     Window, counter_increase, label_value, since_process_start, smoothed_p99, window,
 };
@@ -285,7 +287,7 @@ fn check_counters(
             .with_evidence(&source, format!("{failed:.0} failed proposals {period}"));
         findings.push(finding);
     }
-    let pending = |sample: &crate::model::MetricSample| {
+    let pending = |sample: &model::MetricSample| {
         let value = sample.values.get("etcd_server_proposals_pending");
         value.copied().unwrap_or(0.0)
     };

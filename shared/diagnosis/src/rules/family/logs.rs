@@ -5,9 +5,10 @@
 //! and becomes a `Finding` of the report. Both have the signature's id, except for `EQUIVALENT_RULES`.
 
 use etcd_logs::{Finding as LogFinding, MemberState, Severity as LogSeverity};
+use model::{Distribution, ProbeErrorKind, ProcessState};
 
 use super::{alarms, certificates, clock, consistency, disk, expiry, identity, load, process};
-use crate::model::{Distribution, Finding, ProbeErrorKind, ProcessState, Severity};
+use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, past_slowness, rank};
 use crate::view::log_reading::{LogReading, shows_no_own_fault, signature};
 
@@ -271,7 +272,7 @@ fn to_finding(
         title: title.to_owned(),
         evidence: Vec::new(),
         cause: log_finding.cause.clone(),
-        remedy: crate::model::Remedy::new(applicable_remedy(view, log_finding), []),
+        remedy: planner::Remedy::new(applicable_remedy(view, log_finding), []),
         reference: log_finding.references.join(", "),
         symptoms: Vec::new(),
         rank: rank::INDEPENDENT,

@@ -4,10 +4,9 @@
 
 use base::shell::quote;
 use etcd_logs::redact_setting;
+use model::{Distribution, EtcdConfig, ManifestFile, ManifestFolder};
 
-use crate::model::{
-    Distribution, EtcdConfig, Finding, ManifestFile, ManifestFolder, Severity, Subject,
-};
+use crate::report::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {

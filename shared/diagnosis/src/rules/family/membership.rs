@@ -5,16 +5,18 @@
 use std::collections::BTreeMap;
 
 use base::human::pluralize;
-
-use crate::model::{
-    Choice, Distribution, Finding, KubernetesObservation, ListSource, ListedMember, MemberId,
-    NodeObservation, Probe, ProbeErrorKind, ProcessState, Severity, Subject, Via,
+use model::url::{host, is_loopback};
+use model::{
+    Distribution, KubernetesObservation, ListSource, ListedMember, MemberId, NodeObservation,
+    Probe, ProbeErrorKind, ProcessState, Via,
 };
-use crate::rules::advice::with_alternative_to_joining;
-use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
-use crate::view::{format_member_list, group_labels_by, host, is_loopback, labels};
+use planner::Choice;
 
 use super::{identity, process};
+use crate::report::{Finding, Severity, Subject};
+use crate::rules::advice::with_alternative_to_joining;
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
+use crate::view::{format_member_list, group_labels_by, labels};
 
 pub(crate) const FAMILY: Family = Family {
     name: "membership",

@@ -3,10 +3,11 @@
 //! Rules for etcd pods that are missing, cannot start or fail their probes.
 //! A member's findings merge into the one with the highest [`rank`]. Offsets order the rules of one level.
 
-use crate::model::{Distribution, Finding, PodEvent, PodFacts, ProcessObservation, Severity};
-use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
+use model::{Distribution, PodEvent, PodFacts, ProcessObservation};
 
 use super::process::evidence_source;
+use crate::report::{Finding, Severity};
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
     name: "pods",

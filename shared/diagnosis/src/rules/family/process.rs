@@ -4,8 +4,9 @@
 
 use base::human::pluralize;
 use base::shell::quote;
+use model::{ProcessKind, ProcessObservation, ProcessState};
 
-use crate::model::{Finding, ProcessKind, ProcessObservation, ProcessState, Severity};
+use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
@@ -484,7 +485,7 @@ fn unlisted_process(
     let unlisted_revision = member.revision().filter(|revision| *revision > 0);
     let revisions = view.revision().zip(unlisted_revision);
     // `etcd-replace recover` raises the revision by a large step, so an etcd that it left out is far behind.
-    let finding = if revisions.is_some_and(|(new, old)| crate::recovery::supersedes(new, old)) {
+    let finding = if revisions.is_some_and(|(new, old)| recovery::supersedes(new, old)) {
         let cause = "it serves much older data, as a member from before a recovery does";
         let remedy = "Stop it and keep it from restarting. Its clients see old data, and their writes never reach this cluster.";
         NON_MEMBER

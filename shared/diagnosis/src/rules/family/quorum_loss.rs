@@ -2,8 +2,10 @@
 
 //! Rules for a cluster that serves no linearizable read, because it has no quorum or is too slow.
 
+use planner::Remedy;
+
 use crate::blockers::would_fail;
-use crate::model::{Finding, Remedy, Severity, Subject};
+use crate::report::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, Rule, rank};
 use crate::view::labels;
 

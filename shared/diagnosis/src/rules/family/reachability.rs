@@ -3,16 +3,14 @@
 //! Rules that describe how the requests to an unhealthy member failed.
 
 use base::shell::quote;
-
-use crate::model::{
-    Distribution, Finding, MemberHealth, ProbeErrorKind, ProcessState, Severity, Via,
-};
-use crate::recovery::moved_manifest_hint;
-use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
-use crate::view::health::listens_only_on_loopback;
-use crate::view::host;
+use model::url::host;
+use model::{Distribution, ProbeErrorKind, ProcessState, Via};
 
 use super::{certificates, expiry};
+use crate::procedures::static_pod::moved_manifest_hint;
+use crate::report::{Finding, MemberHealth, Severity};
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
+use crate::view::health::listens_only_on_loopback;
 
 pub(crate) const FAMILY: Family = Family {
     name: "reachability",

@@ -2,10 +2,11 @@
 
 //! Reports missing precautions: etcd's corruption check, and a container's restart policy.
 
-use crate::model::{Finding, ProcessKind, ProcessState, Severity, Subject};
-use crate::rules::{ClusterView, Family, Rule, rank};
+use model::{ProcessKind, ProcessState};
 
 use super::process;
+use crate::report::{Finding, Severity, Subject};
+use crate::rules::{ClusterView, Family, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
     name: "safeguards",

@@ -5,7 +5,7 @@
 //! member a `Latency`. `bottlenecks` finds the causes on a node, and `links` those in the network.
 
 use super::{bottlenecks, consistency, disk, health_pages, links, load, quorum_loss};
-use crate::model::{Finding, Severity, Subject};
+use crate::report::{Finding, Severity, Subject};
 use crate::rules::histogram::{since_process_start, timing};
 use crate::rules::latency::{ELECTIONS_METRIC, Latency, ROUND_TRIP_METRIC, format_duration};
 use crate::rules::past_slowness::SLOW_EARLIER;

@@ -3,8 +3,9 @@
 //! Rules for a database that is close to its quota or fragmented.
 
 use base::human::human_bytes;
+use model::Status;
 
-use crate::model::{Finding, Severity, Status};
+use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {

@@ -4,9 +4,10 @@
 
 use base::human::human_bytes;
 use base::shell::join;
+use model::{FileSystem, Ownership, StorageFacts, Via};
 
 use super::disk::SPACE_LOW;
-use crate::model::{FileSystem, Finding, Ownership, StorageFacts, Via};
+use crate::report::Finding;
 use crate::view::{ClusterView, MemberView};
 
 /// At its start, etcd can allocate two log segments of 64 MB.

@@ -2,8 +2,10 @@
 
 //! Rules for mixed etcd versions, and for releases with known defects.
 
-use crate::model::{Finding, MemberObservation, Severity, Subject};
-use crate::releases::{self, Releases};
+use model::MemberObservation;
+use model::releases::{self, Releases};
+
+use crate::report::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, Rule, rank};
 use crate::view::group_labels_by;
 

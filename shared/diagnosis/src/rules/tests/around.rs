@@ -2,10 +2,12 @@
 
 //! Tests the rules for certificates, versions, clocks, metrics, access and health endpoints.
 
-use crate::model::{
+use model::{
     CertificateFacts, ListSource, MetricSample, Observation, Probe, ProbeErrorKind, ProcessState,
-    Severity, Verdict, Via,
+    Via,
 };
+
+use crate::report::{Severity, Verdict};
 use crate::rules::{Commands, assess};
 use crate::testing::*;
 
@@ -169,7 +171,7 @@ fn on_3_5_0_no_removal_is_advised() {
     let mut observation = with_versions(["3.5.0", "3.5.0", "3.5.0"]);
     let member = member_mut(&mut observation, 2);
     if let Probe::Answered { value, .. } = &mut member.linearizable_read {
-        value.header.cluster_id = crate::model::ClusterId(0xbad);
+        value.header.cluster_id = model::ClusterId(0xbad);
     }
     let found = findings(observation);
     let finding = found.iter().find(|f| f.id == "foreign-cluster").unwrap();

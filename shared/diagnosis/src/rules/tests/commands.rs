@@ -2,10 +2,12 @@
 
 //! Tests that the commands in remedies carry the access flags and suit the member's runtime.
 
-use crate::model::{
-    Distribution, EtcdDeploymentSummary, Finding, KubernetesObservation, Observation,
-    ProbeErrorKind, ProcessKind, ProcessState, Via,
+use model::{
+    Distribution, EtcdDeploymentSummary, KubernetesObservation, Observation, ProbeErrorKind,
+    ProcessKind, ProcessState, Via,
 };
+
+use crate::report::Finding;
 use crate::rules::Commands;
 use crate::testing::*;
 
@@ -168,7 +170,7 @@ fn member_names_are_shell_quoted() {
 fn corrupt_member_finding(source: Distribution) -> Finding {
     let mut observation = cluster(3);
     in_pods(&mut observation, source);
-    observation.access.via = crate::model::Via::Endpoints;
+    observation.access.via = model::Via::Endpoints;
     crash_loop(
         member_mut(&mut observation, 2),
         &["panic: freepages: failed to get all reachable pages (page 5: multiple references)"],

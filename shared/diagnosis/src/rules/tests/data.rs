@@ -2,10 +2,9 @@
 
 //! Tests the rules for alarms, diverged data and database size.
 
-use crate::model::{
-    Alarm, AlarmKind, Finding, MemberId, Observation, Probe, ProbeErrorKind, Severity, Status,
-    Subject, Verdict,
-};
+use model::{Alarm, AlarmKind, MemberId, Observation, Probe, ProbeErrorKind, Status};
+
+use crate::report::{Finding, Severity, Subject, Verdict};
 use crate::rules::{Commands, assess};
 use crate::testing::*;
 
@@ -83,7 +82,7 @@ fn without_a_majority_nobody_is_blamed() {
     for index in [4, 5] {
         fail_all_probes(
             member_mut(&mut observation, index),
-            crate::model::ProbeErrorKind::DialTimeout,
+            model::ProbeErrorKind::DialTimeout,
         );
     }
     let findings = findings(observation);
@@ -286,7 +285,7 @@ fn severity_rises_with_quota_usage() {
 
 #[test]
 fn a_guessed_quota_is_never_critical() {
-    let unread_file = crate::model::EtcdConfig::from_command(["--config-file=/etcd/config"], []);
+    let unread_file = model::EtcdConfig::from_command(["--config-file=/etcd/config"], []);
     for config in [None, Some(unread_file)] {
         for (mib, expected) in [(2040, vec![Severity::Warning]), (3072, vec![])] {
             let mut observation = cluster(3);

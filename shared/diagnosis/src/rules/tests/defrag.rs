@@ -2,10 +2,12 @@
 
 //! When a defragmentation is safe, and when the alarm may be disarmed.
 
-use crate::model::{
+use model::{
     Alarm, AlarmKind, Contents, Distribution, Observation, Probe, ProbeErrorKind, ProcessKind,
-    RefusalId, Status,
+    Status,
 };
+use planner::RefusalId;
+
 use crate::quota::{NodeCapacity, parse_size};
 use crate::testing::*;
 use crate::view::ClusterView;
@@ -248,7 +250,7 @@ fn an_unreadable_size_blocks() {
 
 #[test]
 fn only_k3s_may_exit_during_a_pause_of_ten_seconds() {
-    use crate::model::Distribution::{K3s, Rke2};
+    use model::Distribution::{K3s, Rke2};
     for (distribution, megabytes, may_exit) in
         [(K3s, 199, false), (K3s, 200, true), (Rke2, 200, false)]
     {

@@ -3,10 +3,12 @@
 //! Replays the logs that the test lab recorded for each injected fault, on 3.4.23 and 3.5.16. The
 //! first finding must name the fault's cause. docs/development/lab.md lists the faults.
 
-use crate::model::{
+use model::{
     Alarm, AlarmKind, ClusterId, MemberId, MemberObservation, Observation, Probe, ProbeErrorKind,
-    ProcessState, Verdict,
+    ProcessState,
 };
+
+use crate::report::Verdict;
 use crate::rules::assess;
 use crate::testing::*;
 
@@ -347,7 +349,7 @@ fn the_consequences_of_a_fault_merge_into_one_finding() {
                 .into_iter()
                 .skip(1)
                 .zip(assessment.findings.iter().skip(1))
-                .filter(|(_, f)| f.severity > crate::model::Severity::Info)
+                .filter(|(_, f)| f.severity > crate::report::Severity::Info)
                 .map(|(id, _)| id)
                 .collect();
             // Each stopped member is a finding of its own beneath the lost quorum.

@@ -2,11 +2,11 @@
 
 //! Members that were restored or forced without the others.
 
+use model::{ClusterId, HashKv, Observation, Probe, ProbeErrorKind, ResponseHeader};
+use planner::{RefusalId, Remedy};
+
 use crate::blockers::Candidate;
-use crate::model::{
-    ClusterId, HashKv, Observation, Probe, ProbeErrorKind, RefusalId, Remedy, ResponseHeader,
-    Subject,
-};
+use crate::report::Subject;
 use crate::testing::*;
 use crate::view::{ClusterView, Target};
 
@@ -53,7 +53,7 @@ fn first_restored_at(url: &str) -> Observation {
 
 /// Each choice as "arguments: loss".
 fn choices(remedy: &Remedy) -> Vec<String> {
-    let describe = |choice: &crate::model::Choice| {
+    let describe = |choice: &planner::Choice| {
         let command = choice.commands[0].trim_start_matches("kubectl etcd-replace ");
         format!(
             "{}: {}",
@@ -182,7 +182,7 @@ fn slow_requests_before_a_kill_do_not_hide_the_start_command() {
     let mut observation = cluster(3);
     let member = member_mut(&mut observation, 2);
     fail_all_probes(member, ProbeErrorKind::Refused);
-    member.process.as_mut().unwrap().state = crate::model::ProcessState::Exited;
+    member.process.as_mut().unwrap().state = model::ProcessState::Exited;
     let line = r#"2026-11-22 07:59:58.000000 W | etcdserver: request "put" with result "size:5" took too long (104.8ms) to execute"#;
     set_log(member, &[line; 10]);
     let remedy = findings(observation).remove(0).remedy;

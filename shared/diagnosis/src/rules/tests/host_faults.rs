@@ -2,11 +2,12 @@
 
 //! Tests the advice for a data directory with the wrong owner, and for a full disk.
 
-use crate::blockers::would_fail;
-use crate::model::{
-    DiskEntry, EtcdConfig, FileAccess, FileSystem, Finding, HostFacts, Ownership, ProcessState,
-    StorageFacts,
+use model::{
+    DiskEntry, EtcdConfig, FileAccess, FileSystem, HostFacts, Ownership, ProcessState, StorageFacts,
 };
+
+use crate::blockers::would_fail;
+use crate::report::Finding;
 use crate::testing::*;
 use crate::view::ClusterView;
 

@@ -2,9 +2,9 @@
 
 //! Tests the rules for unexpected ids, split clusters and leftover flags.
 
-use crate::model::{
-    AccessReport, ClusterId, EtcdConfig, MemberId, MemberObservation, Probe, Severity, Verdict,
-};
+use model::{AccessReport, ClusterId, EtcdConfig, MemberId, MemberObservation, Probe};
+
+use crate::report::{Severity, Verdict};
 use crate::rules::{assess, bootstrap_ids, parse_initial_cluster};
 use crate::testing::*;
 
@@ -160,7 +160,7 @@ fn another_member_at_the_address_is_reported() {
     assert_eq!(top_finding_id(observation), "wrong-member");
 }
 
-fn with_flag(index: usize, flag: &str, value: &str) -> crate::model::Observation {
+fn with_flag(index: usize, flag: &str, value: &str) -> model::Observation {
     let mut observation = cluster(3);
     let process = member_mut(&mut observation, index)
         .process
@@ -200,8 +200,8 @@ fn force_new_cluster_that_removed_the_others_is_reported() {
     for index in [2, 3] {
         let member = member_mut(&mut observation, index);
         member.listed = None;
-        fail_all_probes(member, crate::model::ProbeErrorKind::Refused);
-        member.process.as_mut().unwrap().state = crate::model::ProcessState::Exited;
+        fail_all_probes(member, model::ProbeErrorKind::Refused);
+        member.process.as_mut().unwrap().state = model::ProcessState::Exited;
     }
     member_mut(&mut observation, 1).member_list = answered(vec![listed(1)]);
     let finding = &findings(observation)[0];
@@ -274,7 +274,7 @@ fn a_lone_first_member_beside_a_silent_former_member_may_have_started_over() {
     member_mut(&mut observation, 2).listed = None;
     fail_all_probes(
         member_mut(&mut observation, 2),
-        crate::model::ProbeErrorKind::NoAnswer,
+        model::ProbeErrorKind::NoAnswer,
     );
     let assessment = assess(observation);
     assert_eq!(finding_ids(&assessment)[0], "split-cluster");
@@ -286,14 +286,14 @@ fn a_member_that_the_majority_may_have_left_behind_is_neither_started_nor_replac
     let mut never_joined = cluster(3);
     let member = member_mut(&mut never_joined, 3);
     member.listed.as_mut().unwrap().client_urls.clear();
-    fail_all_probes(member, crate::model::ProbeErrorKind::Refused);
-    member.process.as_mut().unwrap().state = crate::model::ProcessState::Exited;
+    fail_all_probes(member, model::ProbeErrorKind::Refused);
+    member.process.as_mut().unwrap().state = model::ProcessState::Exited;
 
     let mut ahead = cluster(3);
     let member = member_mut(&mut ahead, 3);
     let mut far = status(3);
     far.header.revision += 5000;
-    member.linearizable_read = answered(crate::model::ReadProbe { header: far.header });
+    member.linearizable_read = answered(model::ReadProbe { header: far.header });
     member.status = answered(far);
 
     for (observation, command) in [

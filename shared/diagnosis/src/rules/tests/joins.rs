@@ -2,9 +2,9 @@
 
 //! Tests the advice for a join or a replacement that was left unfinished.
 
-use crate::model::{
-    HostFacts, Observation, Probe, ProbeErrorKind, ProcessState, StorageFacts, Verdict, Via,
-};
+use model::{HostFacts, Observation, Probe, ProbeErrorKind, ProcessState, StorageFacts, Via};
+
+use crate::report::Verdict;
 use crate::rules::assess;
 use crate::testing::*;
 
@@ -168,7 +168,7 @@ fn a_node_that_a_recovery_left_out_can_join_again() {
     member_mut(&mut observation, 3).listed = None;
     for member in &mut observation.members {
         if let Probe::Answered { value, .. } = &mut member.linearizable_read {
-            value.header.revision += crate::view::REVISION_BUMP;
+            value.header.revision += model::REVISION_BUMP;
         }
     }
     let command = format!("{REPLACE_COMMAND} --ssh root@10.0.0.3");

@@ -3,7 +3,9 @@
 //! Tests that a cause in a member's log outranks the external symptoms. The log lines come from
 //! real runs.
 
-use crate::model::{Finding, Observation, Probe, ProbeErrorKind, ProcessState, Severity};
+use model::{Observation, Probe, ProbeErrorKind, ProcessState};
+
+use crate::report::{Finding, Severity};
 use crate::rules::assess;
 use crate::testing::*;
 

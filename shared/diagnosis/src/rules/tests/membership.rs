@@ -2,11 +2,12 @@
 
 //! Tests the rules for the member list, learners, nodes and unlisted addresses.
 
-use crate::model::{
+use model::{
     KubernetesObservation, ListSource, ListedMember, MemberObservation, NodeCondition,
     NodeObservation, Observation, Probe, ProbeErrorKind, ProcessObservation, ProcessState,
-    Severity, Subject, Verdict,
 };
+
+use crate::report::{Severity, Subject, Verdict};
 use crate::rules::assess;
 use crate::testing::*;
 
@@ -137,7 +138,7 @@ fn a_process_with_an_ambiguous_name_is_reported() {
     stray.listed = None;
     fail_all_probes(&mut stray, ProbeErrorKind::Refused);
     let process = stray.process.as_mut().unwrap();
-    process.state = crate::model::ProcessState::Exited;
+    process.state = model::ProcessState::Exited;
     let flags = &mut process.config.flags;
     flags.insert("name".to_owned(), "twin".to_owned());
     stray.label = "twin".to_owned();
@@ -203,7 +204,7 @@ fn a_learner_without_a_leader_is_stalled_at_once() {
     let mut observation = cluster(3);
     make_third_a_learner(&mut observation, 49_000, 1);
     if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 3).status {
-        value.leader = crate::model::MemberId(0);
+        value.leader = model::MemberId(0);
     }
     let finding = &findings(observation)[0];
     assert_eq!(finding.id, "learner-stalled");
@@ -391,8 +392,8 @@ fn the_first_member_of_an_unfinished_recovery_is_not_a_healthy_cluster() {
     process.host.get_or_insert_default().recovery_run = Some(run.to_owned());
     let mut stopped = observation.clone();
     let member = member_mut(&mut stopped, 1);
-    fail_all_probes(member, crate::model::ProbeErrorKind::Refused);
-    member.process.as_mut().unwrap().state = crate::model::ProcessState::Exited;
+    fail_all_probes(member, model::ProbeErrorKind::Refused);
+    member.process.as_mut().unwrap().state = model::ProcessState::Exited;
     assert!(assess(stopped).findings[0].remedy.commands[0].contains(&format!("resume {run}")));
 
     let assessment = assess(observation);

@@ -8,6 +8,7 @@ mod catalogue;
 mod commands;
 mod data;
 mod defrag;
+pub(super) mod evidence;
 mod faults;
 mod histories;
 mod host_faults;

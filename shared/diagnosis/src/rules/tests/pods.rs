@@ -2,12 +2,13 @@
 
 //! Tests the rules for etcd pods and their manifests.
 
-use crate::model::{
+use model::{
     Distribution, EtcdDeploymentSummary, KubernetesObservation, ManifestFile, ManifestFolder,
     MemberObservation, NodeObservation, Observation, PodEvent, PodFacts, ProbeErrorKind,
-    ProcessKind, ProcessState, Severity, Termination,
+    ProcessKind, ProcessState, Termination,
 };
 
+use crate::report::Severity;
 use crate::testing::{cluster, fail_all_probes, findings, member_mut, top_finding_id};
 
 /// A healthy cluster in static pods, etcd-nI on node nI.

@@ -2,10 +2,11 @@
 
 //! Expired certificates, changed addresses, restarts by the kubelet and separate restores.
 
-use crate::model::{
+use model::{
     CertificateRole, CgroupDriver, Distribution, MemberObservation, Probe, ProbeErrorKind,
-    Severity, Verdict,
 };
+
+use crate::report::{Severity, Verdict};
 use crate::rules::{assess, grouped};
 use crate::testing::nodes::{
     CORRUPT_DB_PANIC, all_expired, cluster_over_ssh, expire, host, process, set_addresses,
@@ -215,7 +216,7 @@ fn etcdctl_gets_a_terminal_to_ask_for_the_password() {
 fn a_log_file_is_read_by_its_path_alone() {
     let mut observation = cluster_over_ssh(1, Some(Distribution::Kubeadm));
     let mut pod = process(&mut observation, 1).clone();
-    pod.log = answered(crate::model::LogTail {
+    pod.log = answered(model::LogTail {
         source: "/0.log on ssh://root@10.0.0.1".to_owned(),
         lines: Vec::new(),
     });

@@ -2,13 +2,14 @@
 
 //! Tests the quorum arithmetic, and the verdict for combinations of failed members.
 
+use model::{Probe, ProbeErrorKind, ProcessState, quorum_size};
 use proptest::prelude::*;
 
 use crate::blockers::quorum::voters_needed_for_add;
-use crate::model::{MemberHealth, Probe, ProbeErrorKind, ProcessState, Severity, Verdict};
+use crate::report::{MemberHealth, Severity, Verdict};
 use crate::rules::assess;
 use crate::testing::*;
-use crate::view::{quorum_size, tolerance};
+use crate::view::tolerance;
 
 #[test]
 fn the_arithmetic_is_the_faqs_table() {
@@ -186,7 +187,7 @@ fn a_healthy_member_must_respond_with_its_listed_id() {
             .iter()
             .all(|m| m.health == MemberHealth::Healthy)
     );
-    if let crate::model::Probe::Answered { value, .. } =
+    if let model::Probe::Answered { value, .. } =
         &mut member_mut(&mut observation, 3).linearizable_read
     {
         value.header.member_id = id(2);
@@ -259,7 +260,7 @@ fn condition() -> impl Strategy<Value = MemberCondition> {
 }
 
 /// Builds a cluster with one member in each condition. Without a quorum, none confirms a read.
-fn cluster_with(conditions: &[MemberCondition]) -> crate::model::Observation {
+fn cluster_with(conditions: &[MemberCondition]) -> model::Observation {
     let mut observation = cluster(conditions.len());
     let healthy_count = conditions
         .iter()
@@ -345,7 +346,7 @@ proptest! {
 #[test]
 fn with_only_a_kubeconfig_the_next_check_uses_ssh_and_the_running_member_is_left_alone() {
     let mut observation = cluster(3);
-    observation.access.via = crate::model::Via::Api;
+    observation.access.via = model::Via::Api;
     observation.access.flags.clear();
     for member in &mut observation.members {
         fail_all_probes(member, ProbeErrorKind::Refused);

@@ -2,7 +2,9 @@
 
 //! Tests the findings about members that do not respond.
 
-use crate::model::{Probe, ProbeErrorKind, ProcessState, Severity, Verdict, Via};
+use model::{Probe, ProbeErrorKind, ProcessState, Via};
+
+use crate::report::{Severity, Verdict};
 use crate::rules::assess;
 use crate::testing::*;
 

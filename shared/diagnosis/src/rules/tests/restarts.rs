@@ -2,13 +2,13 @@
 
 //! Tests which members a printed procedure starts, restarts or reconnects.
 
+use model::{
+    ACTIVE_MANIFEST, CertificateRole, Distribution, LogContent, Observation, Probe, ProbeErrorKind,
+    ProcessKind, ProcessState, STOPPED_MANIFEST, Via,
+};
+
 use super::joins::set_flag;
 use super::starts::{Change, FORCED, with_files};
-use crate::model::{
-    CertificateRole, Distribution, LogContent, Observation, Probe, ProbeErrorKind, ProcessKind,
-    ProcessState, Via,
-};
-use crate::recovery::{ACTIVE_MANIFEST, STOPPED_MANIFEST};
 use crate::testing::*;
 use crate::view::ClusterView;
 

@@ -3,10 +3,12 @@
 //! Tests the slowness rules on the observations that `cargo xtask soak slow-members` recorded from
 //! real members. Causes that the lab cannot produce are edited into those recordings.
 
-use crate::model::{
-    Finding, LinkResult, Measurement, Metrics, NodeLoad, Observation, PeerLink, Probe,
-    ProbeErrorKind, ReadTimes, Severity, Via,
+use model::{
+    LinkResult, Measurement, Metrics, NodeLoad, Observation, PeerLink, Probe, ProbeErrorKind,
+    ReadTimes, Via,
 };
+
+use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, measurement_triggers, recheck};
 use crate::testing::*;
 

@@ -2,8 +2,9 @@
 
 //! Tests when a stopped member may be started.
 
+use model::{LogContent, MemberId, Observation, ProcessState, StoredRaftState, WalIdentity};
+
 use super::joins::{REPLACE_COMMAND, advice, with_stopped_member};
-use crate::model::{LogContent, MemberId, Observation, ProcessState, StoredRaftState, WalIdentity};
 use crate::testing::*;
 
 pub(super) type Change = fn(&mut StoredRaftState, &mut WalIdentity);

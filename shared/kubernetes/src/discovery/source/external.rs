@@ -55,8 +55,8 @@ fn events_servers(objects: &ApiObjects) -> Option<String> {
 }
 
 /// Returns each API server's node and the etcd URLs that the server connects to.
-pub(crate) fn api_servers(objects: &ApiObjects) -> Vec<diagnosis::model::ApiServer> {
-    let describe = |pod: &Pod| diagnosis::model::ApiServer {
+pub(crate) fn api_servers(objects: &ApiObjects) -> Vec<model::ApiServer> {
+    let describe = |pod: &Pod| model::ApiServer {
         node: String::from_iter(pod.spec.iter().flat_map(|spec| spec.node_name.clone())),
         etcd_servers: etcd_servers(pod).iter().map(Endpoint::to_string).collect(),
     };

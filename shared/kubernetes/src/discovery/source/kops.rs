@@ -2,9 +2,9 @@
 
 //! Recognises the etcd of a kops cluster.
 
-use diagnosis::model::EtcdConfig;
 use etcd_api::Endpoint;
 use k8s_openapi::api::core::v1::Pod;
+use model::EtcdConfig;
 
 use crate::model::pod::etcd_pod_with_container;
 use crate::model::{ApiObjects, EtcdDeployment, EtcdPod, Placement};

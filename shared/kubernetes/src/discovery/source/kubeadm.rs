@@ -2,8 +2,8 @@
 
 //! Recognises the etcd of a kubeadm or kind cluster.
 
-use diagnosis::model::EtcdConfig;
 use etcd_api::config::in_target_cluster;
+use model::EtcdConfig;
 
 use crate::model::{ApiObjects, EtcdDeployment, EtcdPod, Placement, etcd_pod};
 

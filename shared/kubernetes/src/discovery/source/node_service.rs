@@ -2,9 +2,9 @@
 
 //! Recognises an etcd that runs on the nodes without pods, from the nodes' role labels.
 
-use diagnosis::model::Distribution;
 use etcd_api::Endpoint;
 use k8s_openapi::api::core::v1::Node;
+use model::Distribution;
 
 use crate::model::objects::node_label;
 use crate::model::{ApiObjects, EtcdDeployment, Placement, host_addresses};

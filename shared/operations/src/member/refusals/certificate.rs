@@ -2,11 +2,11 @@
 
 //! Refuses a member whose certificate is expired or not yet valid, lacks its address, or is from another CA.
 
-use diagnosis::model::RefusalId;
 use diagnosis::view::Target;
 use etcd_api::Endpoint;
 use jiff::Timestamp;
 use node::view::OwnCertificate;
+use planner::RefusalId;
 use rustls::CertificateError::{
     BadSignature, UnknownIssuer, UnsupportedSignatureAlgorithmForPublicKeyContext,
 };

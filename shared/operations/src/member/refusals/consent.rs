@@ -4,11 +4,12 @@
 
 use base::human::pluralize;
 use base::shell::quote;
-use diagnosis::model::{Choice, ClusterId, Refusal, RefusalId};
-use diagnosis::recovery::supersedes;
 use diagnosis::view::Responder;
 use engine::Options;
+use model::ClusterId;
 use node::view::WalIdentity;
+use planner::{Choice, Refusal, RefusalId};
+use recovery::supersedes;
 
 use crate::member::state::TargetState;
 use crate::member_files::divergence::DivergedFileSummary;

@@ -10,11 +10,12 @@ mod node;
 mod survivors;
 mod target;
 
-pub use diagnosis::model::{Refusal, RefusalId};
+pub use planner::{Refusal, RefusalId};
+
+use engine::Options;
 
 use crate::member::state::{ProcessState, TargetState};
 use crate::nodes::obstacle_refusal;
-use engine::Options;
 
 /// All refusals that apply, with the overridden ones marked.
 pub fn check(state: &TargetState, options: &Options) -> Vec<Refusal> {

@@ -3,13 +3,13 @@
 //! Whether the node can run the new member: its lock, its etcd version and its disk space.
 
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{Refusal, RefusalId};
-use diagnosis::releases::{flag_removed_in, minimum_before_upgrade_to};
+use engine::Options;
+use model::releases::{flag_removed_in, minimum_before_upgrade_to};
+use node::view::LockHolder;
+use planner::{Refusal, RefusalId};
 
 use crate::abandon::lock_file_refusal;
 use crate::member::state::{ProcessState, TargetState};
-use engine::Options;
-use node::view::LockHolder;
 
 const MB: u64 = 1_000_000;
 /// One WAL segment and the preallocated next one (`SegmentSizeBytes` in etcd's wal.go).

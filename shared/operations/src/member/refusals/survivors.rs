@@ -2,8 +2,8 @@
 
 //! Checks that the voters on which the plan relied are still members.
 
-use diagnosis::model::{Refusal, RefusalId};
 use engine::Options;
+use planner::{Refusal, RefusalId};
 
 use crate::member::state::TargetState;
 

@@ -4,9 +4,9 @@
 //! clusters can run on the same nodes.
 
 use diagnosis::blockers::Candidate;
-use diagnosis::model::{Refusal, RefusalId};
 use diagnosis::view::{ClusterView, InitialPeers, bootstrap_ids};
 use etcd_api::Endpoint;
+use planner::{Refusal, RefusalId};
 
 use crate::member::state::{ProcessState, TargetState};
 

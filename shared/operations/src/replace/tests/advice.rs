@@ -3,24 +3,24 @@
 //! Follows health's advice on simulated clusters. The simulation has its own model of raft's quorum
 //! and of etcd's reconfiguration check.
 
-use diagnosis::model::{
-    ClusterId, ListSource, ListedMember, Observation, Probe, ProbeErrorKind, ProcessState,
+use Fault::{
+    Corrupt, CorruptAndMoved, Diverged, Foreign, Healthy, Paused, PortTaken, ReadOnly, Stopped,
+    Unreachable, Unstarted,
 };
+use Role::{Learner, Removed, Voter};
 use diagnosis::rules::assess;
 use diagnosis::testing::{self as build, answered};
+use engine::target;
+use model::{
+    ClusterId, ListSource, ListedMember, Observation, Probe, ProbeErrorKind, ProcessState,
+};
+use node::view::RuntimeState;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
 use super::fixtures::{crash_loop_state, options};
 use crate::member::refusals;
-use Fault::{
-    Corrupt, CorruptAndMoved, Diverged, Foreign, Healthy, Paused, PortTaken, ReadOnly, Stopped,
-    Unreachable, Unstarted,
-};
-use Role::{Learner, Removed, Voter};
-use engine::target;
-use node::view::RuntimeState;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Fault {
@@ -98,7 +98,7 @@ fn observe(members: &[Member], version: &str) -> Observation {
         match fault {
             Foreign => {
                 status.header.cluster_id = ClusterId(n as u64);
-                observed.linearizable_read = answered(diagnosis::model::ReadProbe {
+                observed.linearizable_read = answered(model::ReadProbe {
                     header: status.header,
                 });
                 observed.serializable_read = observed.linearizable_read.clone();

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Tests the refusal of a member whose certificate file is invalid.
 
+use model::CertificateFacts;
+use node::view::OwnCertificate;
+
 use super::fixtures::{crash_loop_state, options};
 use crate::member::refusals;
-use diagnosis::model::CertificateFacts;
-use node::view::OwnCertificate;
 
 fn facts(addresses: &[&str], from: &str, to: &str) -> CertificateFacts {
     CertificateFacts {

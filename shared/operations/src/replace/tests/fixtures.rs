@@ -5,16 +5,16 @@
 
 use std::time::Duration;
 
-use diagnosis::model::{
+use engine::Options;
+use jiff::Timestamp;
+use model::{
     AccessReport, ClusterId, EtcdConfig, HashKv, ListSource, ListedMember, MemberId,
     MemberObservation, OBSERVATION_SCHEMA, Observation, Probe, ProbeErrorKind, ReadProbe,
     ResponseHeader, Status, Version, Via,
 };
-use jiff::Timestamp;
+use node::view::{DataView, NodeView, NodeWording, RuntimeState, WalIdentity};
 
 use crate::member::state::{Target, TargetState};
-use engine::Options;
-use node::view::{DataView, NodeView, NodeWording, RuntimeState, WalIdentity};
 
 pub const CLUSTER: ClusterId = ClusterId(0xc1);
 

@@ -3,17 +3,16 @@
 
 use std::time::Duration;
 
-use diagnosis::model::{HashKv, MemberObservation, Probe, ProbeErrorKind, RefusalId};
-use diagnosis::recovery::REVISION_BUMP;
+use model::{HashKv, MemberObservation, Probe, ProbeErrorKind, REVISION_BUMP};
+use node::view::{RuntimeState, WalIdentity};
+use planner::RefusalId;
 
 use super::fixtures::{
     CLUSTER, crash_loop_state, dead, header, healthy, id, listed, options, state,
 };
-
 use crate::member::refusals;
 use crate::member_files::divergence::DivergedFileSummary;
 use crate::steps::is_temporary;
-use node::view::{RuntimeState, WalIdentity};
 
 fn member_with_hash(number: u64, compact_revision: i64, hash: u32) -> MemberObservation {
     let hash = HashKv {
@@ -187,7 +186,7 @@ fn consent_is_not_offered_for_data_that_is_refused_anyway() {
     let mut state = crash_loop_state();
     state.node.data.identity = Some(WalIdentity {
         member: id(2),
-        cluster: diagnosis::model::ClusterId(0xc2),
+        cluster: model::ClusterId(0xc2),
     });
     for (members, is_offered) in [(Vec::new(), false), (vec![listed(1), listed(2)], true)] {
         state.file_summary = Some(DivergedFileSummary {

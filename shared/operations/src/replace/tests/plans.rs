@@ -4,17 +4,16 @@
 use std::path::Path;
 use std::time::Duration;
 
-use diagnosis::model::{Alarm, AlarmKind, Probe, ProbeErrorKind};
+use engine::journal::Run;
+use engine::{Context, Kind, Plan, StepId, stamp};
+use model::{Alarm, AlarmKind, Probe, ProbeErrorKind};
+use node::MemberDefinition;
+use node::view::{AsideView, DataView, RuntimeState, WalIdentity};
 
 use super::fixtures::{CLUSTER, crash_loop_state, dead, healthy, id, options, state};
 use crate::member::state::{TargetState, UnfinishedRun};
 use crate::replace::Replacement;
 use crate::simulation::{Simulator, World};
-use engine::journal::Run;
-use engine::stamp;
-use engine::{Context, Kind, Plan, StepId};
-use node::MemberDefinition;
-use node::view::{AsideView, DataView, RuntimeState, WalIdentity};
 
 /// The steps between save and verify that are not done.
 fn remaining_steps(state: &TargetState) -> Vec<StepId> {
@@ -110,7 +109,7 @@ fn each_step_detects_that_it_is_done() {
     }
     let mut read = joined.linearizable_read.value().copied().unwrap();
     read.header.member_id = id(9);
-    joined.linearizable_read = diagnosis::model::Probe::answered(read, std::time::Duration::ZERO);
+    joined.linearizable_read = model::Probe::answered(read, std::time::Duration::ZERO);
     state.observation.members.pop();
     state.observation.members.push(joined);
     state.node.data.member_present = true;

@@ -4,10 +4,14 @@
 use std::time::Duration;
 
 use cluster::access::process_from_inspect;
-use diagnosis::model::{
+use engine::Options;
+use model::{
     Alarm, AlarmKind, EtcdConfig, HashKv, ListSource, ListedMember, MemberObservation, Probe,
-    ProbeErrorKind, ProcessObservation, RefusalId, Version,
+    ProbeErrorKind, ProcessObservation, Version,
 };
+use node::RunRecord;
+use node::view::{AsideView, LockHolder, Obstacle, RuntimeState, WalIdentity};
+use planner::RefusalId;
 
 use super::fixtures::{
     CLUSTER, crash_loop_state, dead, header, healthy, id, listed, options, state,
@@ -15,9 +19,6 @@ use super::fixtures::{
 use crate::member::refusals::check;
 use crate::member::state::{TargetState, UnfinishedRun};
 use crate::steps::is_temporary;
-use engine::Options;
-use node::RunRecord;
-use node::view::{AsideView, LockHolder, Obstacle, RuntimeState, WalIdentity};
 
 fn refusal_ids(state: &TargetState) -> Vec<RefusalId> {
     check(state, &options())

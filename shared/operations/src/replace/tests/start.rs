@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Tests how a member's list entry and process are classified at the start of a replacement.
 
-use super::fixtures::{CLUSTER, crash_loop_state, dead, healthy, id, listed, options, state};
-
-use crate::member::state::{EntryState, ProcessState};
-use crate::replace::start::{Start, start};
 use engine::StepId;
 use node::view::{RuntimeState, WalIdentity};
+
+use super::fixtures::{CLUSTER, crash_loop_state, dead, healthy, id, listed, options, state};
+use crate::member::state::{EntryState, ProcessState};
+use crate::replace::start::{Start, start};
 
 #[test]
 fn a_crash_looping_member_is_stopped_first() {
@@ -29,9 +29,8 @@ fn a_running_process_is_classified_by_its_response() {
     assert_eq!(state.process_state(), ProcessState::RunningAsMember);
     if let Some(member) = state.observation.members.get_mut(1) {
         let mut foreign = member.linearizable_read.value().cloned().unwrap();
-        foreign.header.cluster_id = diagnosis::model::ClusterId(0xbad);
-        member.linearizable_read =
-            diagnosis::model::Probe::answered(foreign, std::time::Duration::ZERO);
+        foreign.header.cluster_id = model::ClusterId(0xbad);
+        member.linearizable_read = model::Probe::answered(foreign, std::time::Duration::ZERO);
     }
     assert_eq!(state.process_state(), ProcessState::RunningForeign);
     state.observation.members[1] = dead(2);
@@ -51,7 +50,7 @@ fn a_container_that_was_set_aside_counts_as_stopped() {
 #[test]
 fn an_unstarted_entry_at_the_targets_peer_url_is_reused() {
     let mut unstarted = dead(2);
-    unstarted.listed = Some(diagnosis::model::ListedMember {
+    unstarted.listed = Some(model::ListedMember {
         id: id(9),
         name: String::new(),
         client_urls: Vec::new(),

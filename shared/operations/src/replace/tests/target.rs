@@ -2,10 +2,10 @@
 //! Tests how a name, id or address is resolved to a member and its container.
 
 use cluster::access::process_from_inspect;
-use diagnosis::model::{EtcdConfig, MemberId, MemberObservation, Observation, ProcessObservation};
+use engine::target::{ResolvedTarget, find};
+use model::{EtcdConfig, MemberId, MemberObservation, Observation, ProcessObservation};
 
 use super::fixtures::{dead, healthy, id, state};
-use engine::target::{ResolvedTarget, find};
 
 /// A container of the member `name`, whose `--initial-cluster` also lists node 1 at `port`.
 fn process(container: &str, name: &str, peer_url: &str, port: u16) -> ProcessObservation {

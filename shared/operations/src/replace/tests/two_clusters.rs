@@ -3,13 +3,15 @@
 
 use std::time::Duration;
 
-use super::fixtures::{dead, healthy, state};
-use diagnosis::model::{
+use diagnosis::view::ClusterView;
+use diagnosis::view::{InitialPeers, Target};
+use engine::endpoints::{of_cluster, of_other_clusters};
+use model::ClusterId;
+use model::{
     EtcdConfig, ListedMember, MemberId, MemberObservation, Probe, ReadProbe, ResponseHeader,
 };
-use diagnosis::view::{InitialPeers, Target};
-use diagnosis::{model::ClusterId, view::ClusterView};
-use engine::endpoints::{of_cluster, of_other_clusters};
+
+use super::fixtures::{dead, healthy, state};
 
 const EVENTS: ClusterId = ClusterId(0xe7);
 

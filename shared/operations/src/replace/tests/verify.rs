@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use diagnosis::model::{Alarm, AlarmKind, MemberId, Probe};
+use model::{Alarm, AlarmKind, MemberId, Probe};
 
 use super::fixtures::{dead, healthy, id, options, state};
 use crate::member::state::TargetState;

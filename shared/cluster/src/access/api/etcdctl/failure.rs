@@ -2,9 +2,9 @@
 
 //! Converts the error output of etcdctl to a `ProbeError`.
 
-use diagnosis::model::{ProbeError, ProbeErrorKind};
 use etcd_api::EtcdError;
 use kubernetes::pods::ExecOutput;
+use model::{ProbeError, ProbeErrorKind};
 
 /// Classifies a failure of etcdctl. Its JSON log lines give the cause, and its last plain line the outcome.
 pub fn failure(endpoint: &str, output: &ExecOutput) -> ProbeError {

@@ -2,7 +2,7 @@
 
 //! Parses etcdctl's JSON output into the types that the gRPC client returns.
 
-use diagnosis::model::{
+use model::{
     Alarm, AlarmKind, ClusterId, HashKv, ListedMember, MemberId, ReadProbe, ResponseHeader, Status,
 };
 use serde::de::Visitor;

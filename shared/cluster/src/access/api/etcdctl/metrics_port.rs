@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
-use diagnosis::model::EtcdConfig;
 use etcd_api::{Endpoint, Stream};
 use kubernetes::pods::port_forward;
 use kubernetes::{EtcdPod, KubeError, KubeTarget};
+use model::EtcdConfig;
 
 /// The metrics listener of RKE2 and k3s, whose configuration file the Kubernetes API does not show.
 pub const RANCHER_METRICS_URL: &str = "http://127.0.0.1:2381";

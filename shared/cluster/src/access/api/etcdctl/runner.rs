@@ -9,15 +9,15 @@ use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use diagnosis::model::{
-    Alarm, HashKv, ListedMember, Probe, ProbeError, ProbeErrorKind, ReadProbe, ResponseHeader,
-    Status,
-};
 use etcd_api::config::endpoints_from_config;
 use etcd_api::{Endpoint, Stream, alarms_from_status};
 use futures_util::future::join;
 use kubernetes::pods::{ExecOutput, exec};
 use kubernetes::{EtcdPod, KubeError, KubeTarget};
+use model::{
+    Alarm, HashKv, ListedMember, Probe, ProbeError, ProbeErrorKind, ReadProbe, ResponseHeader,
+    Status,
+};
 use tokio::sync::OnceCell;
 use tokio::task::JoinHandle;
 

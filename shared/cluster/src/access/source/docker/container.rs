@@ -2,9 +2,9 @@
 
 //! Recognises etcd containers in Docker's JSON, and extracts their state and configuration.
 
-use diagnosis::model::{EtcdConfig, Probe, ProcessKind, ProcessObservation, ProcessState};
 use etcd_api::config::certificate_paths;
 use jiff::Timestamp;
+use model::{EtcdConfig, Probe, ProcessKind, ProcessObservation, ProcessState};
 use serde_json::Value;
 
 /// Whether an entry of `GET /containers/json` may be an etcd server.

@@ -5,15 +5,13 @@
 use std::time::Duration;
 
 use base::error::ShownError;
-use diagnosis::model::{
-    EtcdConfig, LogTail, Probe, ProbeErrorKind, ProcessObservation, ProcessState,
-};
 use docker_client::{
     Engine, EngineError, EngineOptions, EntryKind, Environment, ListFilter, resolve,
 };
 use etcd_api::Endpoint;
 use etcd_api::config::{endpoints_from_config, in_target_cluster, parse_config_file};
 use futures_util::future::join;
+use model::{EtcdConfig, LogTail, Probe, ProbeErrorKind, ProcessObservation, ProcessState};
 use net::{Pem, TlsMaterial};
 use serde_json::Value;
 use tokio::sync::mpsc;

@@ -4,9 +4,9 @@
 
 use std::cmp::Reverse;
 
-use diagnosis::model::{DiskEntry, FileSystem};
 use futures_util::future::join_all;
 use machine::Machine;
+use model::{DiskEntry, FileSystem};
 
 /// How many of the largest files and directories are reported.
 const MAX_ENTRIES: usize = 4;

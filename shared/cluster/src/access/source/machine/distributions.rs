@@ -3,12 +3,12 @@
 //! Detects how etcd is installed on a machine, from the files in which each distribution keeps its
 //! configuration and client certificates. `--via local` and `--ssh` do this first on each node.
 
-use diagnosis::model::{Distribution, EtcdConfig};
 use etcd_api::config::{certificate_paths, in_target_cluster, may_share_cluster};
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use machine::systemd::{EtcdService, RancherServer, Unit};
 use machine::{Machine, systemd};
+use model::{Distribution, EtcdConfig};
 
 use super::manifest_folder::etcd_config;
 use super::process::{RunningServer, read_config_file, running_servers};
@@ -115,9 +115,9 @@ async fn with_systemd_unit(
 /// Reads kubeadm's manifest, or the copy that a replacement keeps while the member is stopped.
 async fn detect_kubeadm(machine: &dyn Machine) -> Option<Installation> {
     for file in [
-        diagnosis::recovery::ACTIVE_MANIFEST,
+        model::ACTIVE_MANIFEST,
         "/etc/kubernetes/kubectl-etcd/etcd.yaml.new",
-        diagnosis::recovery::STOPPED_MANIFEST,
+        model::STOPPED_MANIFEST,
     ] {
         let text = machine.read_text(file).await;
         let Some(config) = text.ok().as_deref().and_then(etcd_config) else {

@@ -2,16 +2,15 @@
 
 //! Reads a node's addresses, certificates and settings files, for the diagnosis and its printed commands.
 
-use diagnosis::model::{
-    CertificateFile, CertificateRole, Distribution, EtcdConfig, HostAddress, HostFacts,
-    RequestFiles, SigningFiles,
-};
-use diagnosis::recovery::{ACTIVE_MANIFEST, STOPPED_MANIFEST};
 use etcd_api::certificate_facts;
 use futures_util::future::join_all;
 use kubernetes::pod_from_yaml;
 use machine::Machine;
 use machine::systemd::{Unit, UnitError, inherited_etcd_variable};
+use model::{
+    ACTIVE_MANIFEST, CertificateFile, CertificateRole, Distribution, EtcdConfig, HostAddress,
+    HostFacts, RequestFiles, STOPPED_MANIFEST, SigningFiles,
+};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 

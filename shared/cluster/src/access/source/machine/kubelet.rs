@@ -2,11 +2,11 @@
 
 //! Reads why the kubelet restarts etcd's static pod. It uses the node, as the API server is often down too.
 
-use diagnosis::model::{CgroupDriver, KubeletFacts, Version};
 use k8s_openapi::api::core::v1::{Container, Probe};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kubernetes::pod_from_yaml;
 use machine::{Machine, cri};
+use model::{CgroupDriver, KubeletFacts, Version};
 
 /// From this release on, the kubelet asks the runtime for its cgroup driver (`KubeletCgroupDriverFromCRI`).
 const DRIVER_FROM_RUNTIME_SINCE: Version = Version::new(1, 31, 0);

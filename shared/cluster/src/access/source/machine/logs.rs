@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
-use diagnosis::model::LogTail;
 use etcd_logs::MemberState;
 use jiff::Timestamp;
 use machine::Machine;
+use model::LogTail;
 
 /// Enough for several runs of a crash loop.
 const TAIL_BYTES: u64 = 256 << 10;

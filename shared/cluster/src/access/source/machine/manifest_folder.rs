@@ -2,10 +2,10 @@
 
 //! Reads the etcd manifests in the kubelet's static pod directory.
 
-use diagnosis::model::{EtcdConfig, ManifestFile, ManifestFolder};
 use futures_util::future::join_all;
 use kubernetes::{etcd_pod, pod_from_yaml};
 use machine::Machine;
+use model::{EtcdConfig, ManifestFile, ManifestFolder};
 
 /// Extracts etcd's configuration from a static pod manifest.
 pub(super) fn etcd_config(text: &str) -> Option<EtcdConfig> {

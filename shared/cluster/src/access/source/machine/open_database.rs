@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use diagnosis::model::{EtcdConfig, ProcessObservation, ProcessState};
 use futures_util::future::join_all;
 use machine::Machine;
+use model::{EtcdConfig, ProcessObservation, ProcessState};
 use node_helper::{Kind, Outcome};
 
 use super::process::read_server;

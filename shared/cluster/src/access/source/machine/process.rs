@@ -4,10 +4,10 @@
 
 use std::io;
 
-use diagnosis::model::EtcdConfig;
 use etcd_api::config::parse_config_file;
 use futures_util::future::join_all;
 use machine::Machine;
+use model::EtcdConfig;
 
 use crate::access::source::docker::container::is_proxy;
 

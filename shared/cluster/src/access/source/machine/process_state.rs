@@ -8,14 +8,14 @@
 
 use std::time::Duration;
 
-use diagnosis::model::{
-    Distribution, EtcdConfig, LogTail, Probe, ProcessKind, ProcessObservation, ProcessState,
-};
-use diagnosis::recovery::STOPPED_MANIFEST;
 use etcd_api::config::may_share_cluster;
 use futures_util::future::join_all;
 use machine::Machine;
 use machine::systemd::{GUARD_DROP_IN, RancherServer, Unit};
+use model::{
+    Distribution, EtcdConfig, LogTail, Probe, ProcessKind, ProcessObservation, ProcessState,
+    STOPPED_MANIFEST,
+};
 use serde_json::{Value, json};
 
 use super::logs::{PodLog, file_tail, journal_tail, pod_logs, pod_tail};

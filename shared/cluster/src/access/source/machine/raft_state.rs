@@ -4,9 +4,9 @@
 
 use std::io::ErrorKind;
 
-use diagnosis::model::{LogContent, MemberId, ProcessObservation, StorageFacts, StoredRaftState};
 use etcd_files::{BOOTSTRAP_TERM, EntryId, WalTail, parse_segment_name, read_removed_members};
 use machine::Machine;
+use model::{LogContent, MemberId, ProcessObservation, StorageFacts, StoredRaftState};
 
 use crate::access::nodes::DiscoveredNodes;
 

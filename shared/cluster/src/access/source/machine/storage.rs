@@ -8,14 +8,14 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use diagnosis::model::{
-    Distribution, FileAccess, Ownership, ProcessKind, ProcessObservation, ProcessState,
-    StorageFacts, WalIdentity,
-};
 use etcd_api::config::may_share_cluster;
 use kubernetes::pod_from_yaml;
 use machine::Machine;
 use machine::systemd::Unit;
+use model::{
+    Distribution, FileAccess, Ownership, ProcessKind, ProcessObservation, ProcessState,
+    StorageFacts, WalIdentity,
+};
 use serde_json::{Value, json};
 use tokio::time::timeout;
 

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::error::ShownError;
-use diagnosis::model::{HostFacts, ManifestFolder, ProcessKind, ProcessObservation};
 use etcd_api::Endpoint;
 use etcd_api::config::{endpoints_from_config, in_target_cluster, may_share_cluster};
 use machine::Machine;
+use model::{HostFacts, ManifestFolder, ProcessKind, ProcessObservation};
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 use tokio::time::timeout;

@@ -4,8 +4,8 @@
 
 use std::fs;
 
-use diagnosis::model::{Distribution, ProcessKind, ProcessObservation, ProcessState};
 use machine::LocalMachine;
+use model::{Distribution, ProcessKind, ProcessObservation, ProcessState};
 use net::{Pem, TlsMaterial};
 use tempfile::TempDir;
 

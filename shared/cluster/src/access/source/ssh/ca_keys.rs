@@ -8,9 +8,9 @@
 
 use std::collections::BTreeSet;
 
-use diagnosis::model::HostFacts;
 use futures_util::future::join_all;
 use machine::Machine;
+use model::HostFacts;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::error::ShownError;
-use diagnosis::model::ListedMember;
 use etcd_api::{Dialer, Endpoint, EtcdClient};
 use futures_util::future::{join, join_all};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use machine::Machine;
 use machine::ssh::{Destination, announce_wait, log_in};
+use model::ListedMember;
 use net::{TlsMaterial, client_config};
 use tokio::time::timeout;
 

@@ -11,11 +11,11 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use diagnosis::model::{EtcdConfig, MetricSample};
 use etcd_api::{Dialer, Endpoint, EtcdError, HttpConnection, parse_metrics};
 use futures_util::future::join_all;
 use jiff::Timestamp;
 use machine::Socket;
+use model::{EtcdConfig, MetricSample};
 use net::{TlsMaterial, client_config};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The Kubernetes distributions and installers that the plugins recognize.
+
+use serde::{Deserialize, Serialize};
+
+/// The tool that installed etcd and manages its configuration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Distribution {
+    Kubeadm,
+    Kubespray,
+    Rke1,
+    Rke2,
+    K3s,
+    K0s,
+    Canonical,
+    Etcdadm,
+    OpenShift,
+    Kops,
+    Talos,
+    /// An operator or a StatefulSet.
+    Operator,
+}
+
+impl Distribution {
+    /// Whether a server without data adds itself to the cluster, as a learner and under a new name.
+    pub fn joins_automatically(self) -> bool {
+        matches!(self, Self::Rke2 | Self::K3s)
+    }
+
+    /// Whether two member names can belong to one node. RKE2 and k3s name a member after its node,
+    /// followed by a dash and eight hexadecimal digits that change at each join.
+    pub fn is_same_node(self, one: &str, other: &str) -> bool {
+        fn node(name: &str) -> Option<&str> {
+            let (node, suffix) = name.rsplit_once('-')?;
+            (suffix.len() == 8 && suffix.bytes().all(|c| c.is_ascii_hexdigit())).then_some(node)
+        }
+        self.joins_automatically()
+            && node(one).is_some_and(|name| name == other || Some(name) == node(other))
+    }
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Kubeadm => "kubeadm",
+            Self::Kubespray => "kubespray",
+            Self::Rke1 => "RKE1",
+            Self::Rke2 => "RKE2",
+            Self::K3s => "k3s",
+            Self::OpenShift => "OpenShift",
+            Self::K0s => "k0s",
+            Self::Canonical => "Canonical Kubernetes",
+            Self::Etcdadm => "etcdadm",
+            Self::Kops => "kops",
+            Self::Talos => "Talos",
+            Self::Operator => "an operator or StatefulSet",
+        }
+    }
+
+    /// Recognizes the default data directories that only one distribution uses.
+    pub fn from_data_directory(path: &str) -> Option<Self> {
+        let known = [
+            ("/k3s/server/db", Self::K3s),
+            ("/rke2/server/db", Self::Rke2),
+            ("/k0s/etcd", Self::K0s),
+        ];
+        known
+            .into_iter()
+            .find_map(|(part, owner)| path.contains(part).then_some(owner))
+    }
+}

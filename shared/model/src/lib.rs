@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The serialisable data that is observed of a cluster, and the facts about etcd that every crate needs.
+
+mod access_flags;
+mod contents;
+mod distribution;
+mod etcd_config;
+mod host;
+mod id;
+mod manifest;
+mod measurement;
+mod member;
+mod node;
+mod observation;
+mod pod;
+mod probe;
+mod process;
+mod raft;
+pub mod releases;
+mod storage;
+mod tls;
+pub mod url;
+mod version;
+
+pub use access_flags::{kubectl_with, translate_flags};
+pub use contents::Contents;
+pub use distribution::Distribution;
+pub use etcd_config::EtcdConfig;
+pub use host::{
+    CertificateFile, CertificateRole, CgroupDriver, HostAddress, HostFacts, KubeletFacts,
+    RequestFiles, SigningFiles,
+};
+pub use id::{ClusterId, MemberId};
+pub use manifest::{ACTIVE_MANIFEST, ManifestFile, ManifestFolder, STOPPED_MANIFEST};
+pub use measurement::{
+    CpuLimit, DeviceLoad, DiskWriter, LinkResult, Measurement, NodeLoad, PeerLink, ReadTimes,
+};
+pub use member::{
+    Alarm, AlarmKind, HashKv, HttpHealth, ListedMember, MemberObservation, MetricSample, Metrics,
+    ReadProbe, ResponseHeader, Status,
+};
+pub use node::{
+    ApiServer, ClusterApiMachine, EtcdDeploymentSummary, KubernetesObservation, NodeCondition,
+    NodeObservation,
+};
+pub use observation::{AccessReport, ListSource, OBSERVATION_SCHEMA, Observation, Via};
+pub use pod::{PodEvent, PodFacts, Termination};
+pub use probe::{Probe, ProbeError, ProbeErrorKind};
+pub use process::{LogTail, ProcessKind, ProcessObservation, ProcessState};
+pub use raft::{EMPTY_REVISION, REVISION_BUMP, quorum_size};
+pub use storage::{
+    DiskEntry, FileAccess, FileSystem, LogContent, Ownership, StorageFacts, StoredRaftState,
+    WalIdentity,
+};
+pub use tls::{CertificateFacts, TlsObservation};
+pub use version::Version;

@@ -1,0 +1,173 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The observation of a whole cluster, and the access method with which it was made.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    ClusterId, Contents, Distribution, KubernetesObservation, ListedMember, ManifestFolder,
+    MemberObservation,
+};
+use crate::url::host;
+
+/// Name and version of the observation's JSON shape.
+pub const OBSERVATION_SCHEMA: &str = "kubectl-etcd/observation/v1";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Via {
+    /// Endpoints from flags or the environment.
+    Endpoints,
+    /// A Docker engine's etcd containers.
+    Docker,
+    /// The files of the machine that the tool runs on.
+    Local,
+    /// The files and processes of nodes, over ssh.
+    Ssh,
+    /// Direct connections to addresses from the Kubernetes API.
+    Api,
+    /// `pods/portforward` of the Kubernetes API.
+    ApiPortforward,
+    /// `pods/exec` of the Kubernetes API.
+    ApiExec,
+    /// A helper pod made through the Kubernetes API.
+    ApiHelper,
+}
+
+impl std::fmt::Display for Via {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Endpoints => "endpoints",
+            Self::Docker => "docker",
+            Self::Local => "local",
+            Self::Ssh => "ssh",
+            Self::Api => "api",
+            Self::ApiPortforward => "api-portforward",
+            Self::ApiExec => "api-exec",
+            Self::ApiHelper => "api-helper",
+        })
+    }
+}
+
+/// How etcd was reached.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct AccessReport {
+    pub via: Via,
+    /// A description of the endpoints' origin, such as "flags --endpoints" or "docker engine unix:///…".
+    pub source: String,
+    /// The distribution whose files were found on a node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub distribution: Option<Distribution>,
+    /// Access flags to repeat in a remedy's command, such as `--docker-host ssh://root@10.0.0.1`.
+    pub flags: Vec<String>,
+    /// The time at which the cluster's topology was cached. It is set only if no other source provided one.
+    pub from_cache: Option<Timestamp>,
+    /// Remarks for the report, such as why a source did not respond.
+    pub notes: Vec<String>,
+    /// Notes about sources that showed no etcd process, such as an unreachable engine or one without an
+    /// etcd container.
+    #[serde(default)]
+    pub without_process: Vec<String>,
+}
+
+impl AccessReport {
+    /// The prefix of the note that a larger cluster was seen at these addresses.
+    pub const REPLACED_CLUSTER_PREFIX: &str =
+        "an earlier run saw another cluster at these addresses";
+
+    /// Returns the note that the responding cluster has replaced a larger one.
+    pub fn replaced_cluster_note(&self) -> Option<&str> {
+        let mut notes = self.notes.iter();
+        let note = notes.find(|note| note.starts_with(Self::REPLACED_CLUSTER_PREFIX));
+        note.map(String::as_str)
+    }
+}
+
+/// Everything seen of one cluster at one time. The rules read nothing else.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Observation {
+    /// [`OBSERVATION_SCHEMA`].
+    pub schema: String,
+    /// The time of the observation, by the local clock.
+    pub taken_at: Timestamp,
+    pub access: AccessReport,
+    /// The id of the cluster that the reference member list belongs to. See [`ListSource`].
+    pub cluster_id: Option<ClusterId>,
+    pub list_source: ListSource,
+    /// Every entry of the member list, followed by the processes, endpoints and named nodes that
+    /// match no entry.
+    pub members: Vec<MemberObservation>,
+    /// The revision at which HashKV was requested from every member.
+    pub hash_revision: Option<i64>,
+    /// `None` if the Kubernetes API was not queried.
+    pub kubernetes: Option<KubernetesObservation>,
+    /// The kubelets' manifest folders, where they could be read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub manifest_folders: Vec<ManifestFolder>,
+    /// What fills the database. It is read only if that decides the advice for a NOSPACE alarm.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub contents: Option<Contents>,
+}
+
+impl Observation {
+    /// The distribution that manages etcd. Files on a node take precedence over the Kubernetes API.
+    pub fn distribution(&self) -> Option<Distribution> {
+        let from_api = || self.kubernetes.as_ref()?.etcd.as_ref()?.distribution;
+        self.access.distribution.or_else(from_api)
+    }
+
+    pub fn listed(&self) -> impl Iterator<Item = (&ListedMember, &MemberObservation)> {
+        self.members
+            .iter()
+            .filter_map(|m| m.listed.as_ref().map(|l| (l, m)))
+    }
+
+    /// Returns the id of a recovery whose lock is still in a listed member's data directory. That recovery
+    /// has not finished, so other members may have yet to join.
+    pub fn unfinished_recovery(&self) -> Option<&str> {
+        self.listed().find_map(|(_, member)| {
+            let host = member.process.as_ref()?.host.as_ref()?;
+            host.recovery_run.as_deref()
+        })
+    }
+
+    /// Whether a quorum confirmed the member list. Otherwise it may be outdated, and must not justify a
+    /// removal or replacement.
+    pub fn has_current_list(&self) -> bool {
+        matches!(self.list_source, ListSource::Linearizable { .. })
+    }
+
+    /// Whether Cluster API manages a member's machine. It does not manage an external etcd.
+    pub fn has_cluster_api(&self) -> bool {
+        let urls = self.listed().flat_map(|(entry, _)| &entry.peer_urls);
+        let hosts: Vec<_> = urls.filter_map(|url| host(url)).collect();
+        let nodes = self.kubernetes.iter().flat_map(|it| &it.nodes);
+        let managed = nodes.filter(|node| node.machine.is_some());
+        managed
+            .flat_map(|node| node.addresses.iter().chain([&node.name]))
+            .any(|address| hosts.contains(&address.as_str()))
+    }
+}
+
+/// The origin of the reference member list, against which all members are compared. The origin
+/// decides how far the list can be trusted.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", tag = "kind")]
+pub enum ListSource {
+    /// From a member that answered a linearizable read with the same cluster id, so it is current.
+    Linearizable {
+        /// The member's label.
+        member: String,
+    },
+    /// From the most advanced member that answered without a quorum, so it may be outdated.
+    Serializable {
+        /// The member's label.
+        member: String,
+    },
+    /// From the containers' flags or the manifests, which may not match the real membership.
+    Configuration,
+    Cache,
+    #[default]
+    None,
+}

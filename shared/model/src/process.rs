@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The state and log of the process that runs an etcd member.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::{EtcdConfig, HostFacts, PodFacts, Probe};
+
+/// The state of the container, pod or unit that runs etcd.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ProcessObservation {
+    pub kind: ProcessKind,
+    /// Name of the container, pod (`namespace/name`) or unit.
+    pub name: String,
+    pub id: Option<String>,
+    /// Where the process was found: a Docker engine's address, a node or the API server.
+    pub seen_on: String,
+    /// The Kubernetes node that runs the process, if it is known.
+    pub node: Option<String>,
+    /// Image reference as configured.
+    pub image: Option<String>,
+    pub state: ProcessState,
+    /// The runtime's own word for the state, such as "Restarting (2)" or "CrashLoopBackOff".
+    pub state_text: String,
+    /// Exit code of the last run that ended.
+    pub exit_code: Option<i64>,
+    pub oom_killed: bool,
+    pub restart_count: Option<u64>,
+    /// Start of the present or last run.
+    pub started_at: Option<Timestamp>,
+    pub finished_at: Option<Timestamp>,
+    /// The container runtime's error after a failed start. For a systemd service, this field instead holds
+    /// the reason why the service must not be started.
+    pub error: Option<String>,
+    /// Restart policy, such as "always".
+    pub restart_policy: Option<String>,
+    /// etcd's configuration as the flags and environment of this process give it.
+    pub config: EtcdConfig,
+    pub log: Probe<LogTail>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod: Option<PodFacts>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<HostFacts>,
+}
+
+impl ProcessObservation {
+    /// Why a stopped service must not simply be started.
+    pub fn start_hazard(&self) -> Option<&str> {
+        self.error
+            .as_deref()
+            .filter(|_| self.kind == ProcessKind::LocalProcess)
+    }
+
+    /// Whether the runtime restarted the process so recently that this may be one run of a crash loop.
+    pub fn has_just_restarted(&self, now: Timestamp) -> bool {
+        let is_recent = |started| now.duration_since(started).as_secs() < 10;
+        self.state == ProcessState::Running
+            && self.restart_count > Some(0)
+            && self.started_at.is_some_and(is_recent)
+    }
+
+    /// Whether this is a pod, or a container that a kubelet created for one.
+    pub fn is_kubelet_managed(&self) -> bool {
+        self.kind == ProcessKind::Pod
+            || (self.kind == ProcessKind::DockerContainer && self.name.starts_with("k8s_"))
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ProcessKind {
+    /// A container of a Docker engine (or Podman's compatible socket).
+    DockerContainer,
+    Pod,
+    /// A systemd unit or plain process, on this machine or on a node reached over ssh.
+    LocalProcess,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ProcessState {
+    Running,
+    /// Frozen by `docker pause` or SIGSTOP.
+    Paused,
+    /// Waits to be started again after a failure.
+    Restarting,
+    /// Exited, and will not be restarted.
+    Exited,
+    /// Created but never started.
+    Created,
+    Unknown,
+}
+
+/// The end of a log, without the framing that the container runtime adds to each line.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct LogTail {
+    /// The origin of the log, such as "docker logs etcd on ssh://…".
+    pub source: String,
+    /// The lines, oldest first. Not part of the JSON output unless asked for.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub lines: Vec<String>,
+}

@@ -1,0 +1,72 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds the nodes that a recovery must not join again, because a quorum removed their members. An older or
+//! restored database can still list them.
+
+use etcd_files::{BOOTSTRAP_TERM, ChangeKind};
+use model::MemberId;
+
+use super::survey::{DatabaseFacts, MemberFacts, Survey};
+
+impl Survey<'_> {
+    /// Whether a quorum removed the member of this node, and no other has taken its place there.
+    pub(super) fn is_retired(&self, node: &MemberFacts<'_>) -> bool {
+        let logs = self.members.iter().filter_map(MemberFacts::wal);
+        let changes = logs.clone().flat_map(|log| log.member_changes());
+        let changes_at_node =
+            Vec::from_iter(changes.filter(|change| node.has_any_peer_url(&change.peer_urls)));
+        let listed = self.sound_databases().flat_map(|db| &db.members);
+        let logged_ids = changes_at_node.iter().map(|it| MemberId(it.member_id));
+        // Collect every id that a database or a log has ever given to this node.
+        let ids = listed
+            .filter(|entry| node.has_any_peer_url(&entry.peer_urls))
+            .map(|entry| entry.id)
+            .chain(logged_ids)
+            .chain(node.wal_member_id());
+        let (removed_ids, other_ids): (Vec<_>, Vec<_>) = ids.partition(|id| self.was_removed(*id));
+        // An id that comes only from `--initial-cluster` is no successor. A restore with an outdated list
+        // creates one. So does a start with empty data, which has joined nothing until it hears from a
+        // leader.
+        let last_term = node.wal().map(|log| log.end().term);
+        let has_any_write = node.has_writes_outside(None);
+        let is_blank = !has_any_write && last_term == Some(BOOTSTRAP_TERM);
+        let is_only_configured = |id: &MemberId| {
+            let has_data = !is_blank && node.wal_member_id() == Some(*id);
+            let has_started = logs.clone().any(|log| log.first_start_term(id.0).is_some());
+            let is_in_initial_cluster = changes_at_node
+                .iter()
+                .any(|it| it.member_id == id.0 && it.position.term == BOOTSTRAP_TERM);
+            is_in_initial_cluster && !has_data && !has_started
+        };
+        !removed_ids.is_empty() && other_ids.iter().all(is_only_configured)
+    }
+
+    /// Whether a log or the databases show that a quorum, not a forced start, removed `id`.
+    fn was_removed(&self, id: MemberId) -> bool {
+        self.logs_show_committed_removal(id) || self.databases_show_removal_by_quorum(id)
+    }
+
+    fn logs_show_committed_removal(&self, id: MemberId) -> bool {
+        let mut logs = self.members.iter().filter_map(MemberFacts::wal);
+        logs.any(|log| {
+            log.member_changes().iter().any(|change| {
+                (change.kind, change.member_id) == (ChangeKind::Remove, id.0)
+                    && change.position.index <= log.commit().index
+            })
+        })
+    }
+
+    fn databases_show_removal_by_quorum(&self, id: MemberId) -> bool {
+        let lists = |db: &DatabaseFacts, id: MemberId| db.members.iter().any(|it| it.id == id);
+        let databases = self.sound_databases();
+        let mut after_removal = databases.clone().filter(|db| db.removed.contains(&id));
+        // A database also records removals by `--force-new-cluster`, which leaves only one member. If
+        // several of the earlier members remain, a quorum made the removal.
+        after_removal.any(|later| {
+            databases.clone().any(|earlier| {
+                let remaining = earlier.members.iter().filter(|it| lists(later, it.id));
+                lists(earlier, id) && remaining.count() > 1
+            })
+        })
+    }
+}
