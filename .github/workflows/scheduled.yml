@@ -51,6 +51,8 @@ jobs:
           - soak kubeadm-node-gone
           - soak procedures
           - soak procedures-kubeadm
+          - soak repair-pairs
+          - soak repair-kubeadm
           - soak manual-procedures
           - soak logs-fuzz
           - soak db-fuzz

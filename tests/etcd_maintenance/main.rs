@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `defrag`, `snapshot` and backups on real clusters. The tests run the commands that the plugins print.
+//! `repair`, `restart`, `defrag` and backups on real clusters. The tests run the commands that are printed.
 //!
 //! `ETCD_MAINTENANCE_SOAK` selects longer scenarios instead, separated by commas.
 
@@ -18,6 +18,9 @@ mod passwords;
 mod pauses;
 mod plain;
 mod quota;
+mod repair;
+mod repair_site;
+mod restart;
 mod systemd;
 mod top;
 mod user;
@@ -44,6 +47,8 @@ fn a_full_database_is_cleared() {
             "quota-systemd" => quota::systemd,
             "quota-docker" => quota::docker,
             "quota-single" => quota::single_container,
+            "repair-pairs" => repair::seeded_pairs,
+            "repair-kubeadm" => repair::kubeadm,
             "shrink" => kubeadm::shrink,
             other => panic!("there is no scenario {other}"),
         };

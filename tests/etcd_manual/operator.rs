@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! An operator who does what the first finding says, and always takes the first choice.
+//! An operator who follows the plan, and always takes the first choice.
 
 use std::fs::File;
 use std::io::Write as _;
@@ -36,6 +36,7 @@ pub struct Operator<'a> {
 /// A report without the findings that the load on the test machine causes.
 struct Report {
     findings: Vec<Value>,
+    steps: Vec<Value>,
     is_healthy: bool,
 }
 
@@ -109,7 +110,10 @@ impl<'a> Operator<'a> {
         findings.retain(|it| {
             it["severity"] != "info" && OF_THE_MACHINE.iter().all(|id| it["id"] != *id)
         });
+        let mut steps = report["plan"]["steps"].as_array().unwrap().clone();
+        steps.retain(|step| findings.iter().any(|it| addresses(step, it)));
         Ok(Report {
+            steps,
             is_healthy: findings.is_empty() && report["quorum"]["healthy_voters"] == NODES.len(),
             findings,
         })
@@ -138,7 +142,7 @@ impl<'a> Operator<'a> {
             let report = until("a healthy report or new advice", EFFECT, || {
                 let report = latest.take().map_or_else(|| self.report(), Ok)?;
                 let has_advice = report
-                    .findings
+                    .steps
                     .first()
                     .is_some_and(|it| !commands(it).is_empty());
                 let is_new =
@@ -152,26 +156,36 @@ impl<'a> Operator<'a> {
                 self.run(&self.check);
                 panic!("after {followed:?}: {error}")
             });
-            let Some(first) = report.findings.first() else {
+            let Some(first) = report.steps.first() else {
                 return followed;
             };
             self.note(&format!(
-                "# Round {}\n{}{first:#}",
+                "# Round {}\n{}{:#}",
                 seen.len() + 1,
-                report.advice()
+                report.advice(),
+                Value::from(report.steps.clone())
             ));
-            // The text report shows these as one finding.
-            let mut done = Vec::new();
-            for finding in report.findings.iter().filter(|it| it["id"] == first["id"]) {
-                self.follow_text(finding);
-                for command in commands(finding) {
-                    if !done.contains(&command) {
-                        self.paste(command, MAX_REFERRALS);
-                        done.push(command);
-                    }
+            for step in &report.steps {
+                self.follow_text(
+                    step,
+                    report
+                        .findings
+                        .iter()
+                        .find(|it| addresses(step, it))
+                        .unwrap(),
+                );
+                let commands = commands(step);
+                commands
+                    .iter()
+                    .for_each(|command| self.paste(command, MAX_REFERRALS));
+                // These steps change what the later ones have assumed.
+                let needs_check =
+                    |it: &&str| it.starts_with("kubectl etcd-health") || it.contains(" recover ");
+                if step["kind"] == "decision" || commands.iter().any(needs_check) {
+                    break;
                 }
             }
-            followed.push(first["id"].as_str().unwrap().to_owned());
+            followed.push(first["findings"][0].as_str().unwrap().to_owned());
             seen.push(report.advice());
             latest = Some(self.steady_report(|report| report.is_healthy));
         }
@@ -179,8 +193,8 @@ impl<'a> Operator<'a> {
 
     /// Health prints no command that deletes the operator's files or edits a missing setting, so
     /// these two instructions are followed with the path or the value that the finding gives.
-    fn follow_text(&self, finding: &Value) {
-        let (node, text) = (NODES[2], finding["remedy"]["text"].as_str().unwrap());
+    fn follow_text(&self, step: &Value, finding: &Value) {
+        let (node, text) = (NODES[2], step["text"].as_str().unwrap());
         if let Some(rest) = text.strip_prefix("Set `--") {
             let (flag, value) = rest.split('`').next().unwrap().split_once('=').unwrap();
             let set = self.site.configure(node, |settings| {
@@ -190,6 +204,7 @@ impl<'a> Operator<'a> {
         }
         let mut evidence = finding["evidence"].as_array().unwrap().iter();
         if let Some(largest) = evidence.find(|it| it["source"] == "largest entries beside the data")
+            && text.contains("Free at least")
         {
             let path = largest["text"].as_str().unwrap().split('"').nth(1).unwrap();
             assert_eq!(path, "/var/lib/etcd/old backup.tar");
@@ -248,11 +263,15 @@ fn gives_consent(command: &str) -> bool {
     command.contains(" --accept-") || command.contains(" --even-if-")
 }
 
-fn commands(finding: &Value) -> Vec<&str> {
-    let commands = finding["remedy"]["commands"]
+fn addresses(step: &Value, finding: &Value) -> bool {
+    step["findings"]
         .as_array()
-        .into_iter()
-        .flatten();
+        .unwrap()
+        .contains(&finding["id"])
+}
+
+fn commands(step: &Value) -> Vec<&str> {
+    let commands = step["commands"].as_array().into_iter().flatten();
     commands.filter_map(Value::as_str).collect()
 }
 

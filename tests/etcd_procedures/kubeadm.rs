@@ -84,7 +84,7 @@ pub fn stopped_then_all_moved() {
     )
     .unwrap();
     let report = operator.report("process-exited");
-    assert!(report.contains("/var/lib/other") && !report.contains("mv -nT"));
+    assert!(report.contains("/var/lib/other") && !report.contains("etcd-replace restart"));
     fs::write(&stopped, original).unwrap();
     operator.follow("process-exited");
     operator.assert_healthy(3);

@@ -107,7 +107,10 @@ impl Operator {
                 .iter()
                 .any(|id| part.contains(&format!("[{id}]")))
         };
-        let own = Vec::from_iter(report.split("\n\n").filter(|it| !is_load(it))).join("\n\n");
+        let mut own = Vec::from_iter(report.split("\n\n").filter(|it| !is_load(it))).join("\n\n");
+        if own.len() < report.len() {
+            own.truncate(own.find("\n2) ").unwrap_or(own.len()));
+        }
         // Words are wrapped, which leaves the end of each row empty. Commands are not.
         let rows = own.lines().map(|line| {
             match commands(&report).any(|it| it.contains(line.trim_start_matches([' ', '$']))) {
@@ -119,10 +122,10 @@ impl Operator {
         report
     }
 
-    /// Runs the commands of the first finding. There is no terminal, so it adds `--yes` to a repair.
+    /// Runs the commands of the plan's first step. There is no terminal, so it adds `--yes` to a repair.
     pub fn follow(&self, id: &str) -> String {
         let report = self.report(id);
-        let first = report.split("\n2. ").next().unwrap();
+        let first = report.split("\n2) ").next().unwrap();
         let first = first.split("or choice B").next().unwrap();
         assert!(commands(first).next().is_some());
         for command in commands(first).filter(|it| !it.starts_with("kubectl etcd-health")) {
@@ -132,11 +135,11 @@ impl Operator {
     }
 
     pub fn paste(&self, command: &str) -> Output {
-        let last = command.lines().last().unwrap().trim_start();
-        match last.starts_with("kubectl etcd-replace") {
-            true => self.run(&format!("{command} --yes")),
-            false => self.run(command),
-        }
+        let confirm = |line: &str| match line.trim_start().strip_prefix("kubectl etcd-replace ") {
+            Some(arguments) if !arguments.starts_with("snapshot") => format!("{line} --yes"),
+            _ => line.to_owned(),
+        };
+        self.run(&Vec::from_iter(command.split(" &&\n").map(confirm)).join(" &&\n"))
     }
 
     /// Health exits with 0, unless it warns about the load on the test machine.

@@ -31,7 +31,9 @@ fn procedure(distribution: Distribution, situation: &str) -> Remedy {
     let (_, mut remedy) = all.find(|(name, _)| *name == situation).unwrap();
     for command in &mut remedy.commands {
         for node in 1..=3 {
-            *command = command.replace(&format!("ssh://root@10.0.0.{node}"), "n1");
+            *command = command
+                .replace(&format!("ssh://root@10.0.0.{node}"), "n1")
+                .into();
         }
     }
     remedy
@@ -62,13 +64,15 @@ fn catalogue(lab: &ServiceLab, operator: &Operator) {
     operator.succeed(&on_node("etcdctl snapshot save FILE; mkdir -p copy/member/snap; head -c -32 FILE > copy/member/snap/db"));
     let remedies = catalogue_remedies();
     let commands = remedies.iter().flat_map(|(_, it)| {
-        commands_in_text(&it.text).chain(it.commands.iter().map(String::as_str))
+        commands_in_text(&it.text).chain(it.commands.iter().map(planner::Command::as_str))
     });
     for command in BTreeSet::from_iter(commands) {
         let arguments = match command {
             // Other scenarios run these.
             "etcdctl member add" | "etcdctl member update" | "etcdctl member remove" => continue,
-            _ if command.starts_with("kube") || caveat("", [&command.to_owned()]).is_some() => {
+            _ if command.starts_with("kube")
+                || caveat("", [&command.to_owned().into()]).is_some() =>
+            {
                 continue;
             }
             "etcd gateway" | "etcd grpc-proxy" => "start >&2 & sleep 1; kill $!",
@@ -228,13 +232,18 @@ pub fn on_docker() {
     ] {
         operator.access = access;
         for command in operator.about_process() {
-            if command.contains(" unpause ") {
-                node.docker(["pause", "etcd"]).ok().unwrap();
-            }
             operator.succeed(&command);
         }
         operator.succeed("kubectl etcd-health db *.snapshot && rm *.snapshot");
     }
+    node.docker(["pause", "etcd"]).ok().unwrap();
+    operator.succeed(&operator.about_process().pop().unwrap());
+    let state = node
+        .docker(["inspect", "--format={{.State.Status}}", "etcd"])
+        .ok()
+        .unwrap();
+    assert_eq!(state.trim(), "exited");
+    operator.succeed(&format!("kubectl etcd-replace restart {}", operator.access));
     operator.succeed(&procedure(Distribution::Rke1, "changed address").commands[0]);
     assert!(!node.data_dir().join("member").exists());
     operator.succeed(&on_node("test -s etcd-member.before-*/snap/db"));

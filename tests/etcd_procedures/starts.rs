@@ -17,7 +17,7 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
     };
     let assert_no_start = |evidence: &str| {
         let report = operator.report("process-exited");
-        assert!(report.contains(evidence) && !report.contains("systemctl start"));
+        assert!(report.contains(evidence) && commands(&report).all(|it| !it.contains("start")));
     };
     let snapshot = lab.node(2).host_path("/var/lib/snapshot.db");
     lab.etcdctl(0)
@@ -51,7 +51,7 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
 
     in_data("rm -r member; mv /var/lib/original member");
     let report = operator.follow("process-exited");
-    assert!(report.contains("systemctl start") && !report.contains("stays stopped"));
+    assert!(report.contains("restart n3") && !report.contains("So far"));
     assert_whole(&lab, &operator, &keys);
 
     in_data("systemctl stop etcd; rm -r member; mv /var/lib/forced member");

@@ -21,7 +21,7 @@ fn etcd_3_4_is_refused_rolled_back_resumed_and_cleaned_up() {
     user.expect(&recover, 3, "has-quorum");
     let backup = outage.backup();
     let keys = outage.crash(ALL);
-    user.expect(&recover, 3, "start etcd");
+    user.expect(&recover, 3, "replace restart etcd-");
 
     outage.corrupt(&[0, 2]);
     let original = outage.checksums("member");

@@ -18,7 +18,7 @@ fn advised_plan(user: &Operator, finding: &str) -> Value {
     let report = user.health();
     let findings = &report["findings"];
     assert_eq!(findings[0]["id"], finding, "{findings:#}");
-    for command in [" start etcd", "etcd-replace node"] {
+    for command in [" start etcd", "etcd-replace restart", "etcd-replace node"] {
         assert!(!findings.to_string().contains(command), "{findings:#}");
     }
     let command = findings[0]["remedy"]["commands"][0].as_str().unwrap();

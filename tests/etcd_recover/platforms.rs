@@ -83,39 +83,36 @@ pub fn kubeadm_with_moved_manifests() {
         .map(|node| format!("--ssh=ubuntu@{}", node.address));
     let user = Operator::new(access.collect(), lab.ssh().wrapper_folder);
     let stopped = [lab.node(1), lab.node(2)];
-    let stop_and_follow_hint = || {
+    let stop = || {
         for node in stopped {
             Fault::named("one-down").unwrap().apply(&lab, node).unwrap();
         }
-        let path = "/etc/kubernetes/kubectl-etcd/etcd.yaml.stopped";
-        user.expect(&["recover", "--dry-run"], 3, path);
-        for node in stopped {
-            let target = node.host_path(path);
-            fs::create_dir_all(target.parent().unwrap()).unwrap();
-            fs::rename(
-                node.host_path("/etc/kubernetes/lab-stopped/etcd.yaml"),
-                target,
-            )
-            .unwrap();
-        }
     };
-    stop_and_follow_hint();
+    stop();
     let refusal = user.expect(&["recover", "--dry-run"], 3, "members-intact");
     let text = refusal.stdout + &refusal.stderr;
-    let starts = Vec::from_iter(text.lines().filter(|it| it.contains("restart kubelet")));
-    assert_eq!(starts.len(), 2);
+    let starts = Vec::from_iter(text.lines().filter(|it| it.contains(" restart n")));
+    assert_eq!(starts.len(), 1);
     for command in starts {
-        let output = user.paste(command.trim().trim_start_matches("$ "), &[]);
+        let output = user.paste(command.trim().trim_start_matches("$ "), &["--yes"]);
         assert_eq!(output.code, Some(0));
     }
     lab.wait_healthy(PATIENCE).unwrap();
     lab.assert_consistent();
 
     lab.wait_control_plane().unwrap();
-    stop_and_follow_hint();
+    stop();
     for node in stopped {
         let data = node.host_path("/var/lib/etcd");
         fs::rename(&data, data.with_extension("away")).unwrap();
+    }
+    // Without data, nothing shows that the manifests are those of the members.
+    user.expect(&["recover", "--dry-run"], 3, "lab-stopped/etcd.yaml");
+    for step in &user.health()["plan"]["steps"].as_array().unwrap()[..2] {
+        assert_eq!(
+            user.paste(step["commands"][0].as_str().unwrap(), &[]).code,
+            Some(0)
+        );
     }
     user.expect(&["recover", "--yes", &etcdutl()], 0, "recovered");
     lab.assert_consistent();

@@ -264,14 +264,21 @@ impl Round {
             let unlisted = findings.clone().filter(|f| f["id"] == "address-not-listed");
             let serious =
                 findings.filter(|f| f["severity"] == "critical" || f["severity"] == "degraded");
-            let mut commands = serious
-                .clone()
-                .chain(unlisted)
-                .flat_map(|f| commands_of(&f["remedy"]));
+            let ids = Vec::from_iter(serious.clone().chain(unlisted).map(|f| &f["id"]));
+            let steps = report["plan"]["steps"].as_array().into_iter().flatten();
+            let mut commands = steps
+                .filter(|it| {
+                    it["findings"]
+                        .as_array()
+                        .unwrap()
+                        .iter()
+                        .any(|id| ids.contains(&id))
+                })
+                .flat_map(commands_of);
             let is_action = |command: &&str| {
                 // No machine is permanently gone here.
                 (command.contains("etcd-replace ") && !command.contains(" remove "))
-                    || command.ends_with(" start etcd")
+                    || command.ends_with(" stop etcd")
             };
             let has_quorum = report["quorum"]["healthy_voters"] != 0;
             let action = commands.find(is_action);
@@ -317,9 +324,32 @@ impl Round {
         } else {
             &[]
         };
-        let code = self.outage.user.paste(command, flags).code.unwrap_or(-1);
-        let verb = if is_ours { "replace" } else { "start" };
-        self.story.push(format!("{verb}({code})"));
+        let output = self.outage.user.paste(command, flags);
+        let is_start = command.contains(" restart ");
+        let verb = if is_start {
+            "start"
+        } else if is_ours {
+            "replace"
+        } else {
+            "stop"
+        };
+        self.story
+            .push(format!("{verb}({})", output.code.unwrap_or(-1)));
+        // `restart` has read files that the check did not, and names the next command.
+        let mut referrals = output
+            .stderr
+            .lines()
+            .filter_map(|it| it.trim().strip_prefix("$ "));
+        match referrals
+            .find(|it| is_start && it.contains("replace "))
+            .map(|it| it.replace("kubectl-etcd_replace", "kubectl etcd-replace"))
+        {
+            Some(next) if next.contains(" node ") => self.replace(&next),
+            Some(next) if next.contains(" recover ") && self.story.len() < 30 => {
+                self.recover(&next)
+            }
+            _ => {}
+        }
     }
 
     /// Gives the consent for which the dry run asks, with the command that it prints.

@@ -48,20 +48,22 @@ fn a_healthy_member() {
 
 pub fn quorum_lost_says_how_to_start_the_members(stand: &Stand) {
     let text = assert_refused(stand, &stand.name(1), "quorum-lost", 0, 1);
-    assert!(!text.contains(" start etcd"), "{text}");
+    assert!(!text.contains("replace restart "), "{text}");
     assert!(text.contains("recover --dry-run"), "{text}");
     let check = stand.replace(&["recover", "--dry-run"]);
-    assert!(check.stderr.contains(" start etcd"), "{check:?}");
+    assert!(check.stderr.contains("replace restart "), "{check:?}");
 }
 
 #[test]
-fn nospace_on_a_survivor() {
+fn nospace_on_a_survivor_does_not_prevent_a_replacement() {
     let stand = Stand::broken("multiref", 2);
     stand
         .lab
         .break_(Fault::named("nospace-alarm").unwrap(), 0)
         .unwrap();
-    assert_refused(&stand, &stand.name(2), "nospace", 0, 2);
+    let output = stand.replace(&["node", &stand.name(2), "--yes"]);
+    assert_eq!(output.code, Some(0), "{output:?}");
+    assert!(output.stderr.contains("still rejects writes"), "{output:?}");
 }
 
 #[test]
@@ -268,7 +270,7 @@ pub fn another_member_is_down(stand: &Stand) {
 
 pub fn a_paused_process(stand: &Stand) {
     let text = assert_refused(stand, &stand.name(1), "process-paused", 0, 1);
-    assert!(text.contains(" unpause etcd"), "{text}");
+    assert!(text.contains("replace restart "), "{text}");
 }
 
 /// How far a member's cluster has come, by the answer to a command.

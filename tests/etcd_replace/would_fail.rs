@@ -4,7 +4,6 @@
 
 use std::fs;
 use std::net::Ipv4Addr;
-use std::process::Command;
 
 use lab::{PATIENCE, until};
 
@@ -135,13 +134,14 @@ fn a_missing_key_and_a_rejected_flag() {
     let [start, health] = commands[..] else {
         panic!("{text}");
     };
-    assert!(
-        Command::new("sh")
-            .args(["-c", start])
-            .status()
-            .unwrap()
-            .success()
-    );
+    let name = start
+        .strip_prefix("kubectl-etcd_replace restart ")
+        .unwrap()
+        .split(' ')
+        .next()
+        .unwrap();
+    let output = stand.replace(&["restart", name, "--yes"]);
+    assert_eq!(output.code, Some(0), "{output:?}");
     stand.lab.wait_healthy(PATIENCE).unwrap();
     let flags = health.strip_prefix("kubectl-etcd_health ").unwrap();
     let words: Vec<_> = flags.split(' ').chain(["--fail-on=degraded"]).collect();

@@ -74,7 +74,8 @@ fn k3s_servers_rejoin_their_cluster() {
     let findings = operator.health()["findings"].to_string();
     assert!(
         findings.contains("would create a new, empty cluster")
-            && !findings.contains("systemctl start"),
+            && !findings.contains("systemctl start")
+            && !findings.contains("etcd-replace restart"),
         "{findings}"
     );
     let members = operator.lab.member_list(1).unwrap();

@@ -35,7 +35,10 @@ pub const NAMES: ProgramNames = PLUGINS[1];
 
 const EXAMPLES: &str = "\
 Examples:
-  # Show the plan, with the equivalent manual commands
+  # Show what is wrong, ask for confirmation, and repair it
+  kubectl etcd-replace repair --ssh ubuntu@10.0.0.1
+
+  # Show the plan for one member, with the equivalent manual commands
   kubectl etcd-replace plan node-1 --ssh ubuntu@{address}
   # Replace the member
   kubectl etcd-replace node node-1 --ssh ubuntu@{address}

@@ -142,6 +142,21 @@ pub fn environment(
     })
 }
 
+#[derive(clap::Parser)]
+#[command(no_binary_name = true)]
+struct Flags {
+    #[command(flatten)]
+    access: AccessArgs,
+}
+
+/// Parses the access flags of a journal or a plan, which are quoted for a shell.
+pub fn parse_access_flags(flags: &[String]) -> Result<AccessArgs, clap::Error> {
+    let words = flags
+        .iter()
+        .flat_map(|flag| shlex::split(flag).unwrap_or_default());
+    <Flags as clap::Parser>::try_parse_from(words).map(|flags| flags.access)
+}
+
 /// Opens an operation, which changes nothing, while a spinner is shown and Ctrl-C is handled.
 pub async fn open_with_spinner<O>(
     environment: Environment,

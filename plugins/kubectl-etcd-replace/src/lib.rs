@@ -9,6 +9,7 @@ mod completion;
 mod helpers;
 mod overrides;
 mod rehearsal;
+mod repair;
 mod show;
 
 use engine::exit;

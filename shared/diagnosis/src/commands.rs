@@ -13,9 +13,10 @@ use model::{
     Distribution, MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation,
     ProcessState, Via, kubectl_with, translate_flags,
 };
-use planner::script::chain_if_any;
+use planner::script::{bash, chain_if_any};
+use planner::{Command, Operation};
 
-use crate::procedures::static_pod::{static_pod_start_command, static_pod_stop_script};
+use crate::procedures::static_pod::static_pod_stop_script;
 
 /// etcdctl's flags and their environment variables. Commands set the variable, because etcdctl rejects
 /// a flag whose variable is also exported (pkg/flags/flag.go, verifyEnv).
@@ -38,27 +39,31 @@ const THIS_MACHINE: &str = "this machine";
 pub struct Commands<'a>(pub &'a Observation);
 
 impl Commands<'_> {
-    pub fn health_command(&self) -> String {
-        self.with_access_flags("kubectl etcd-health")
+    pub fn health_command(&self) -> Command {
+        Command::check(self.with_access_flags("kubectl etcd-health"))
     }
 
-    pub fn defrag_command(&self) -> String {
-        self.with_access_flags("kubectl etcd-replace defrag")
+    pub fn defrag_command(&self) -> Command {
+        Command::run(Operation::Defrag, &self.0.access.flags)
+    }
+
+    pub fn repair_command(&self) -> String {
+        self.with_access_flags("kubectl etcd-replace repair")
     }
 
     /// Builds our `snapshot` command. Drops `--via api-exec`, because that method cannot send a snapshot.
-    pub(crate) fn snapshot_command(&self) -> String {
-        self.with_access_flags("kubectl etcd-replace snapshot")
-            .replace(" --via api-exec", "")
+    pub(crate) fn snapshot_command(&self) -> Command {
+        let line = self.with_access_flags("kubectl etcd-replace snapshot");
+        Command::read(line.replace(" --via api-exec", ""))
     }
 
     /// Returns the health check to run next. It switches to ssh if the current access method showed no etcd
     /// process, because repeating the same check would not reveal why a member is down.
-    pub(crate) fn next_health_command(&self) -> String {
+    pub(crate) fn next_health_command(&self) -> Command {
         let sees_processes = self.0.members.iter().any(|member| member.process.is_some());
         match self.0.access.via {
             Via::Api | Via::Endpoints if !sees_processes && !self.has_flag("--docker-host") => {
-                self.over_ssh("kubectl etcd-health")
+                self.health_over_ssh()
             }
             _ => self.health_command(),
         }
@@ -78,11 +83,18 @@ impl Commands<'_> {
     /// Builds a plugin command that reaches the nodes over ssh. It is valid as printed: the tool
     /// fills in each address, and ssh chooses the user.
     pub(crate) fn over_ssh(&self, command: &str) -> String {
-        let via = self.0.access.via;
-        let command = self
-            .with_access_flags(command)
-            .replace(&format!(" --via {via}"), "");
-        format!("{command} --ssh '{{address}}'")
+        format!("{command} {}", self.ssh_flags().join(" "))
+    }
+
+    pub(crate) fn ssh_flags(&self) -> Vec<String> {
+        let mut flags = self.0.access.flags.clone();
+        flags.retain(|flag| *flag != format!("--via {}", self.0.access.via));
+        flags.push("--ssh '{address}'".to_owned());
+        flags
+    }
+
+    pub fn health_over_ssh(&self) -> Command {
+        Command::check(self.over_ssh("kubectl etcd-health"))
     }
 
     /// Builds `command` as root on `node`, over ssh unless `node` is `None` or access is local.
@@ -158,7 +170,11 @@ impl Commands<'_> {
         self.on_node_of(process, &format!("{command} {}", quote(&process.name)))
     }
 
-    pub(crate) fn log_command(&self, process: &ProcessObservation) -> String {
+    pub(crate) fn log_command(&self, process: &ProcessObservation) -> Command {
+        Command::read(self.log_line(process))
+    }
+
+    fn log_line(&self, process: &ProcessObservation) -> String {
         // A process that was found through local files has no engine or API server to ask.
         let file = process.log.value().map(|log| log.source.as_str());
         if let Some(file) = file.filter(|file| self.is_from_node(process) && file.starts_with('/'))
@@ -189,35 +205,20 @@ impl Commands<'_> {
         }
     }
 
-    /// Returns the command that starts a stopped process, unless it is unknown or would do harm.
-    pub(crate) fn start_command(&self, process: &ProcessObservation) -> Option<String> {
-        if process.has_stopped_manifest() {
-            // An unfinished replacement also keeps the manifest there, after it has moved the data.
-            process.host.as_ref()?.storage.as_ref()?.identity?;
-            let (address, settings) = (&process.seen_on, &process.config);
-            return static_pod_start_command(
-                self.0, address, settings, /* has_active_manifest */ false,
-            );
-        }
-        if process.config.is_true("force-new-cluster")
-            || process.is_kubelet_managed()
-            || process.start_hazard().is_some()
-        {
-            return None;
-        }
-        Some(match process.kind {
-            // If no quorum confirmed the member list, the quorum may be lost. Without `--no-block`,
-            // `systemctl start` would then wait until the cluster has a quorum again.
-            ProcessKind::LocalProcess if !self.0.has_current_list() => {
-                self.systemd(process, "systemctl start --no-block")
-            }
-            ProcessKind::LocalProcess => self.systemd(process, "systemctl start"),
-            _ => self.on_container(process, "start"),
-        })
+    /// Returns the command that starts or unpauses a systemd unit which `restart` cannot manage.
+    pub fn start_unit_command(&self, process: &ProcessObservation) -> Option<String> {
+        let command = match process.state {
+            ProcessState::Paused => "systemctl kill --signal=CONT",
+            // etcd reports that it has started only once the cluster has a quorum.
+            _ if !self.0.has_current_list() => "systemctl start --no-block",
+            _ => "systemctl start",
+        };
+        (process.kind == ProcessKind::LocalProcess).then(|| self.systemd(process, command))
     }
 
-    pub(crate) fn resume_command(&self, run: &str) -> String {
-        self.with_access_flags(&format!("kubectl etcd-replace resume {}", quote(run)))
+    pub(crate) fn resume_command(&self, run: &str) -> Command {
+        let run = run.to_owned();
+        Command::run(Operation::Resume { run }, &self.0.access.flags)
     }
 
     /// Returns `None` for a pod without a known manifest, which the kubelet would start again.
@@ -229,28 +230,26 @@ impl Commands<'_> {
         let lacks_unit = process.kind == ProcessKind::LocalProcess
             && process.state == ProcessState::Running
             && process.host.as_ref().is_none_or(|host| host.unit.is_none());
+        // An ordinary stop first lets a paused process continue, so that it would reach its peers.
+        let is_paused = process.state == ProcessState::Paused;
         (!process.is_kubelet_managed() && !lacks_unit).then(|| match process.kind {
+            ProcessKind::LocalProcess if is_paused => {
+                let lines = ["kill --signal=KILL", "stop"]
+                    .map(|verb| format!("systemctl {verb} {}", quote(&process.name)));
+                self.on_node_of(process, &bash(&lines))
+            }
+            _ if is_paused => self.on_container(process, "kill"),
             ProcessKind::LocalProcess => self.systemd(process, "systemctl stop"),
             _ => self.on_container(process, "stop"),
         })
-    }
-
-    pub(crate) fn unpause_command(&self, process: &ProcessObservation) -> Option<String> {
-        match process.kind {
-            ProcessKind::DockerContainer => Some(self.on_container(process, "unpause")),
-            ProcessKind::Pod => None,
-            ProcessKind::LocalProcess => {
-                Some(self.systemd(process, "systemctl kill --signal=CONT"))
-            }
-        }
     }
 
     pub(crate) fn restart_always_command(&self, process: &ProcessObservation) -> String {
         self.on_container(process, "update --restart=always")
     }
 
-    pub(crate) fn inspect_command(&self, process: &ProcessObservation) -> String {
-        match process.kind {
+    pub(crate) fn inspect_command(&self, process: &ProcessObservation) -> Command {
+        Command::read(match process.kind {
             ProcessKind::DockerContainer => self.on_container(process, "inspect"),
             ProcessKind::Pod if self.is_from_node(process) => {
                 self.on_node_of(process, "crictl ps --all --name etcd")
@@ -260,7 +259,7 @@ impl Commands<'_> {
                 self.kubectl(&format!("describe pod --namespace {namespace} {pod}"))
             }
             ProcessKind::LocalProcess => self.systemd(process, "systemctl status"),
-        }
+        })
     }
 
     /// Like `etcdctl_command`, but takes an id. An unknown id gives a bare `etcdctl` command.

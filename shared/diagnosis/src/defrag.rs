@@ -210,7 +210,7 @@ impl ClusterView<'_> {
             refuse(RefusalId::MemberUnhealthy, &sentence, remedy);
         }
         blockers.extend(self.full_learner_refusal());
-        // Allow differing data during NOSPACE: the alarm blocks the replacement that would repair that data.
+        // Allow differing data during NOSPACE: on RKE2 and k3s, the alarm blocks the replacement.
         if !self.has_nospace_alarm() {
             blockers.extend(candidate.data_mismatch_refusal());
         }

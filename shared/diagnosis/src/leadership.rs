@@ -158,10 +158,14 @@ impl<'a> ClusterView<'a> {
         };
         let (remedy, command) = match self.fastest_successor(|_| true) {
             Some(other) => ("Choose another member.", self.move_leader_to(other)),
-            None if !self.disconnected_followers().is_empty() => {
-                ("Repair the connection between the followers first.", health)
-            }
-            None => ("A transfer needs a second healthy voting member.", health),
+            None if !self.disconnected_followers().is_empty() => (
+                "Repair the connection between the followers first.",
+                health.into(),
+            ),
+            None => (
+                "A transfer needs a second healthy voting member.",
+                health.into(),
+            ),
         };
         let sentence = format!("the leadership cannot be moved, because {reason}");
         Some(Refusal::new(RefusalId::NoSuccessor, sentence, remedy).with_commands([command]))

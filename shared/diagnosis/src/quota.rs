@@ -5,7 +5,7 @@
 
 use base::human::human_bytes;
 use model::{Contents, Distribution, EtcdConfig, MemberId, ProcessKind, Via};
-use planner::{Refusal, RefusalId, Remedy};
+use planner::{Command, Refusal, RefusalId, Remedy};
 
 use crate::distributions::HasProcedures as _;
 use crate::view::{ClusterView, MemberView, labels};
@@ -238,13 +238,13 @@ impl ClusterView<'_> {
             _ => "",
         };
         match contents.filter(|it| !it.delete.is_empty()) {
-            Some(contents) => Remedy::new(
+            Some(contents) => Remedy::manual(
                 format!(
                     "Next, stop whatever creates those objects. Delete them only if you need none of them.{check}"
                 ),
                 contents.delete.clone(),
             ),
-            None => Remedy::new(
+            None => Remedy::manual(
                 "Next, check what fills the database, and delete what you do not need.",
                 [self.commands().with_access_flags("kubectl etcd-health top")],
             ),
@@ -281,17 +281,17 @@ impl ClusterView<'_> {
         }
     }
 
-    pub fn quota_command(&self, bytes: u64) -> String {
+    pub fn quota_command(&self, bytes: u64) -> Command {
         let size = match bytes {
             _ if bytes.is_multiple_of(GIB) => format!("{}GiB", bytes / GIB),
             _ if bytes.is_multiple_of(MIB) => format!("{}MiB", bytes / MIB),
             _ => bytes.to_string(),
         };
-        let command = format!("kubectl etcd-replace defrag --quota {size}");
-        match self.reaches_nodes() {
-            true => self.commands().with_access_flags(&command),
-            false => self.commands().over_ssh(&command),
-        }
+        let flags = match self.reaches_nodes() {
+            true => self.observation.access.flags.clone(),
+            false => self.commands().ssh_flags(),
+        };
+        Command::consent(&format!("defrag --quota {size}"), &flags)
     }
 
     /// Returns the distribution if it regenerates etcd's settings, which would undo an edit.
@@ -350,25 +350,6 @@ impl ClusterView<'_> {
         let name = unverifiable.label();
         let why = format!("{name} reports no quota, so a change could not be verified");
         Some(self.cannot_raise_quota(bytes, &why))
-    }
-
-    /// Returns the reason, if any, to refuse another restart of a member that a run has already changed. The
-    /// member itself need not be healthy, because starting it may be what restores the quorum.
-    pub fn restart_blocker(&self, id: MemberId) -> Option<Refusal> {
-        let others = self.voters().filter(|it| it.id() != id);
-        let down = labels(others.filter(|it| !it.health.is_healthy()));
-        let is_healthy = self.member(id).is_some_and(|it| it.health.is_healthy());
-        // Restarting an unhealthy member is safe if the quorum holds without it, or is certainly lost anyway.
-        let cannot_break_quorum =
-            self.quorum.healthy_voters >= self.quorum.quorum || self.quorum_is_lost();
-        if down.is_empty() || (!is_healthy && cannot_break_quorum) {
-            return self.access_refusal();
-        }
-        let sentence = format!(
-            "a member serves nothing while it is restarted, and these are not healthy: {down}"
-        );
-        let refusal = Refusal::new(RefusalId::MemberUnhealthy, sentence, "Repair them first.");
-        Some(refusal.with_commands([self.commands().health_command()]))
     }
 
     /// Says what would undo the new quota, and how to prevent that.

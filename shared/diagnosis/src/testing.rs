@@ -234,6 +234,7 @@ pub fn cluster(size: usize) -> Observation {
         members: (1..=size).map(|i| member(i, &list)).collect(),
         hash_revision: Some(990),
         contents: None,
+        unfinished_runs: Vec::new(),
         kubernetes: None,
         manifest_folders: Vec::new(),
     }
@@ -307,4 +308,10 @@ pub fn top_finding_id(observation: Observation) -> String {
         .first()
         .map(|f| f.id.to_string())
         .unwrap_or_default()
+}
+
+/// Returns the commands of all steps of the plan, in order.
+pub fn planned_commands(observation: Observation) -> Vec<planner::Command> {
+    let steps = assess(observation).plan.steps.into_iter();
+    steps.flat_map(|it| it.remedy.commands).collect()
 }

@@ -82,6 +82,19 @@ impl Engine {
             .map(drop)
     }
 
+    /// Stops the container if it runs, and starts it. The engine finishes this even if the client disconnects.
+    pub async fn restart_container(&self, container: &str) -> Result<(), EngineError> {
+        self.post_action(container, "restart", &[], Duration::from_secs(3600))
+            .await
+            .map(drop)
+    }
+
+    pub async fn unpause_container(&self, container: &str) -> Result<(), EngineError> {
+        self.post_action(container, "unpause", &[], self.call_timeout)
+            .await
+            .map(drop)
+    }
+
     pub async fn rename_container(&self, container: &str, name: &str) -> Result<(), EngineError> {
         self.post_action(container, "rename", &[("name", name)], self.call_timeout)
             .await

@@ -39,6 +39,7 @@ fn describe(run: &Run, step @ (id, member): &(StepId, Option<String>)) -> Option
     let is_done = run.done.contains(step);
     let disposition = match id {
         Observe | Analyze | Save | Choose | Verify | Unlock => return None,
+        Wait if run.operation == Kind::Restart => return None,
         Snapshot => &format!("kept as {}", run.snapshot.as_ref()?.display()),
         Lock if !run.is_unfinished() => "undone",
         // A run ends as `Refused` only after the previous state was restored.

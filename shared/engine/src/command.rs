@@ -6,14 +6,14 @@ use std::time::Instant;
 
 use base::error::{Kind, ShownError};
 use base::human::human_time;
-use cli::output::Style;
+use cli::output::{Printer, Style};
 use cli::system::{may_prompt, shutdown_signal};
 use planner::{Refusal, RefusalId};
 
 use crate::interrupt::read_line;
 use crate::output::{self, Format};
 use crate::run::{self, Halt};
-use crate::{Context, Failure, Operation, Plan, changes, exit};
+use crate::{Context, Failure, Operation, Plan, Report, changes, exit};
 
 /// The flags that decide how far [`start`] goes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -88,6 +88,25 @@ pub async fn resume<O: Operation>(operation: &mut O) -> Result<u8, ShownError> {
     }
 }
 
+/// Why an operation did not finish. The reason has been printed.
+pub struct Halted {
+    pub exit_code: u8,
+    pub refusals: Vec<Refusal>,
+}
+
+/// Runs an operation that the user has confirmed. Prints nothing to stdout.
+pub async fn perform<O: Operation>(operation: &mut O) -> Result<Report, Halted> {
+    interruptible(operation, run::execute)
+        .await
+        .map_err(|halt| Halted {
+            refusals: match &halt.failure {
+                Failure::Refused(all) => all.clone(),
+                _ => Vec::new(),
+            },
+            exit_code: report_halt(operation, halt),
+        })
+}
+
 /// Asks for confirmation unless `yes` is set, and then undoes an unfinished run.
 pub async fn roll_back<O: Operation>(operation: &mut O, yes: bool) -> Result<u8, ShownError> {
     if let Some(refusal) = operation.rollback_refusal() {
@@ -123,6 +142,16 @@ pub async fn confirm(context: &Context, action: &str, answer: &str) -> Result<bo
         true => "nothing more was changed, and the run is still unfinished",
         false => "nothing was changed",
     };
+    ask(printer, action, answer, unchanged).await
+}
+
+/// Like [`confirm`]. `unchanged` says what is the case if the user does not confirm.
+pub async fn ask(
+    printer: Printer,
+    action: &str,
+    answer: &str,
+    unchanged: &str,
+) -> Result<bool, ShownError> {
     if !may_prompt() {
         printer.note(&format!(
             "{unchanged}. Without a terminal, confirm with `--yes`"
@@ -143,9 +172,9 @@ pub async fn confirm(context: &Context, action: &str, answer: &str) -> Result<bo
 
 async fn execute<O: Operation>(operation: &mut O, format: Format) -> Result<u8, ShownError> {
     let began = Instant::now();
-    let report = match interruptible(operation, run::execute).await {
+    let report = match perform(operation).await {
         Ok(report) => report,
-        Err(halt) => return Ok(report_halt(operation, halt)),
+        Err(halted) => return Ok(halted.exit_code),
     };
     let printer = operation.context().printer;
     output::print_report(printer, format, &report, began.elapsed())?;
@@ -226,7 +255,9 @@ fn rules_out_rollback(failure: &Failure) -> bool {
 /// Whether a refusal tells the user to abandon this run, which the advice to resume it would contradict.
 fn advises_abandoning(context: &Context, refusals: &[Refusal]) -> bool {
     let abandon = context.options.abandon_command(&context.run().run);
-    refusals.iter().any(|it| it.commands.contains(&abandon))
+    refusals
+        .iter()
+        .any(|it| it.commands.iter().any(|it| *it == abandon))
 }
 
 /// Prints how to resume an unfinished run and, unless it `is_too_late`, how to roll it back.

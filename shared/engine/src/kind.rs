@@ -17,16 +17,18 @@ pub enum Kind {
     /// The promotion of a learner, which the `node` command performs instead of replacing it.
     Promote,
     MoveLeader,
+    Restart,
 }
 
 impl Kind {
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Replace,
         Self::Recover,
         Self::Remove,
         Self::Defrag,
         Self::Promote,
         Self::MoveLeader,
+        Self::Restart,
     ];
 
     /// The word for one run in messages.
@@ -38,6 +40,7 @@ impl Kind {
             Self::Defrag => "defragmentation",
             Self::Promote => "promotion",
             Self::MoveLeader => "leadership transfer",
+            Self::Restart => "restart",
         }
     }
 

@@ -36,7 +36,7 @@ pub use context::{Context, Environment};
 pub use failure::{Failure, refuse};
 pub use kind::Kind;
 pub use operation::{Operation, Step, StepText, Steps};
-pub use options::{Choices, Options};
+pub use options::{Choices, Options, RepairProgress};
 pub use plan::{Plan, PlannedStep, Summary, Table};
 pub use poll::poll;
 pub use report::Report;

@@ -27,6 +27,20 @@ pub struct Choices {
     pub dial_timeout: Option<Duration>,
     pub command_timeout: Option<Duration>,
     pub request_timeout: Option<Duration>,
+    /// Set if `repair` started the run, so that `resume` goes on with the rest of the plan.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repair: Option<RepairProgress>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RepairProgress {
+    /// The operations that the user has agreed to.
+    pub confirmed: Vec<planner::Operation>,
+    /// The operations that have begun. None of them is run again.
+    pub tried: Vec<planner::Operation>,
+    /// Whether `--yes` also covers a plan that has changed.
+    pub yes: bool,
 }
 
 impl Choices {
@@ -49,6 +63,7 @@ impl Choices {
             dial_timeout: self.dial_timeout.or(earlier.dial_timeout),
             command_timeout: self.command_timeout.or(earlier.command_timeout),
             request_timeout: self.request_timeout.or(earlier.request_timeout),
+            repair: self.repair.or(earlier.repair),
         }
     }
 }

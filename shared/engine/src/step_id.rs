@@ -51,6 +51,7 @@ steps! {
     Compact "compact": "waiting for the members to discard old revisions";
     Defragment "defragment": "waiting for the member to rewrite its database";
     RaiseQuota "raise quota": "waiting for the member to restart";
+    Restart "restart": "waiting for the member to restart";
     Disarm "disarm": "waiting for the members";
     Verify "verify": "waiting for the members to agree";
     Unlock "unlock": "waiting for the nodes";

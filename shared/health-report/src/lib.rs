@@ -11,6 +11,7 @@ mod json;
 mod metrics;
 mod options;
 mod plain;
+mod plan;
 mod table;
 mod text;
 
@@ -19,4 +20,6 @@ pub use fleet::FleetReport;
 pub use format::render;
 pub use json::pretty_json;
 pub use options::{OutputFormat, ReportOptions};
+pub use plan::render_plan;
 pub use table::table;
+pub use text::verdict_line;

@@ -5,8 +5,9 @@
 use std::fmt::Write as _;
 
 use cli::invocation::with_invoked_names;
-use diagnosis::report::Assessment;
+use diagnosis::report::{Assessment, Severity};
 use diagnosis::rules::{Group, grouped};
+use planner::Remedy;
 
 use super::text::{access_summary, notes, skipped_check_sentences};
 use super::{ReportOptions, columns};
@@ -52,7 +53,7 @@ pub fn render_plain(assessment: &Assessment, options: ReportOptions) -> String {
     for (number, group) in groups.iter().enumerate() {
         write_finding(&mut out, number + 1, count, group, options);
     }
-    out
+    out + &super::plan::plan_with_offer(assessment, options)
 }
 
 /// Writes finding `number` of `count`. The findings in `group` are shown as one.
@@ -77,10 +78,20 @@ fn write_finding(
         let _ = writeln!(out, "Evidence, from {}: {text}", evidence.source);
     }
     let _ = writeln!(out, "Cause: {}", finding.cause);
-    if !finding.remedy.text.is_empty() {
+    if finding.severity == Severity::Info {
         let _ = writeln!(out, "Remedy: {}", with_invoked_names(&finding.remedy.text));
+        write_plain_commands(out, &finding.remedy);
     }
-    let choices = &finding.remedy.choices;
+    if options.is_wide() && !finding.symptoms.is_empty() {
+        let _ = writeln!(out, "Related findings: {}.", finding.symptoms.join(", "));
+    }
+    if options.is_wide() && !finding.reference.is_empty() {
+        let _ = writeln!(out, "Reference: {}", finding.reference);
+    }
+}
+
+pub(super) fn write_plain_commands(out: &mut String, remedy: &Remedy) {
+    let choices = &remedy.choices;
     if !choices.is_empty() {
         let _ = writeln!(out, "Follow only one of these choices.");
     }
@@ -93,14 +104,8 @@ fn write_finding(
         }
     }
     if choices.is_empty() {
-        for command in &finding.remedy.commands {
+        for command in &remedy.commands {
             let _ = writeln!(out, "Command: {}", with_invoked_names(command));
         }
-    }
-    if options.is_wide() && !finding.symptoms.is_empty() {
-        let _ = writeln!(out, "Related findings: {}.", finding.symptoms.join(", "));
-    }
-    if options.is_wide() && !finding.reference.is_empty() {
-        let _ = writeln!(out, "Reference: {}", finding.reference);
     }
 }

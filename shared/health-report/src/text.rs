@@ -11,16 +11,25 @@ use cli::output::Style;
 use diagnosis::report::{Assessment, Evidence, Finding, Severity, Verdict};
 use diagnosis::rules::grouped;
 use model::ListSource;
-use planner::Choice;
 use planner::script::indented;
+use planner::{Choice, Command, Remedy};
 
 use super::table::table;
 use super::{ReportOptions, columns};
 
 const EVIDENCE_PREFIX: &str = "   | ";
 
-/// Renders the verdict, the members and then the findings, most severe first.
+/// Renders the verdict, the members, the findings with the most severe first, and the plan.
 pub fn render_text(assessment: &Assessment, options: ReportOptions) -> String {
+    let mut out = state(assessment, options);
+    if !assessment.plan.steps.is_empty() {
+        out.push('\n');
+        out.push_str(&super::plan::plan_with_offer(assessment, options));
+    }
+    out
+}
+
+fn state(assessment: &Assessment, options: ReportOptions) -> String {
     let (wide, headers) = (options.is_wide(), !options.no_headers);
     let text_width = TextWidth::new(options.columns);
     let mut out = String::new();
@@ -108,14 +117,18 @@ pub(super) fn verdict_style(verdict: Verdict) -> Style {
     }
 }
 
-fn verdict_header(assessment: &Assessment, text_width: TextWidth) -> String {
+pub fn verdict_line(assessment: &Assessment, text_width: TextWidth) -> String {
     let verdict = assessment.verdict;
     let style = verdict_style(verdict);
     let word = verdict.to_string().to_uppercase();
     let indent = word.chars().count() + 2;
     let summary = text_width.wrap(&assessment.summary, indent);
     let summary = summary.join(&format!("\n{:indent$}", ""));
-    let mut out = format!("{}  {summary}\n", style.paint(word));
+    format!("{}  {summary}\n", style.paint(word))
+}
+
+fn verdict_header(assessment: &Assessment, text_width: TextWidth) -> String {
+    let mut out = verdict_line(assessment, text_width);
     write_dim(&mut out, &access_summary(assessment), text_width);
     for note in notes(assessment) {
         write_dim(&mut out, &format!("note: {note}"), text_width);
@@ -213,7 +226,7 @@ fn title(number: usize, subject: &str, finding: &Finding, text_width: TextWidth)
     }
 }
 
-/// Renders a finding's cause, evidence and fix. Choices, if any, replace the plain commands.
+/// Renders a finding's cause and evidence.
 fn finding_body(finding: &Finding, options: ReportOptions) -> String {
     let text_width = TextWidth::new(options.columns);
     let mut out = String::new();
@@ -223,15 +236,15 @@ fn finding_body(finding: &Finding, options: ReportOptions) -> String {
     for line in evidence_lines(finding, options.evidence_limit(), text_width) {
         let _ = writeln!(out, "{}{line}", Style::Dim.paint(EVIDENCE_PREFIX));
     }
-    let fix = with_invoked_names(&finding.remedy.text);
-    write_labelled(&mut out, "fix", &fix, text_width);
-    if finding.remedy.choices.is_empty() {
-        write_commands(&mut out, /* indentation */ 3, &finding.remedy.commands);
-    }
-    for (heading, choice) in Choice::with_headings(&finding.remedy.choices) {
-        let text = choice.text();
-        write_labelled(&mut out, &heading, &with_invoked_names(&text), text_width);
-        write_commands(&mut out, /* indentation */ 5, &choice.commands);
+    // The plan has no step for a finding that only informs.
+    if finding.severity == Severity::Info {
+        write_labelled(
+            &mut out,
+            "fix",
+            &with_invoked_names(&finding.remedy.text),
+            text_width,
+        );
+        write_remedy_commands(&mut out, &finding.remedy, text_width);
     }
     if options.is_wide() {
         let symptoms = finding.symptoms.join(", ");
@@ -241,8 +254,24 @@ fn finding_body(finding: &Finding, options: ReportOptions) -> String {
     out
 }
 
+/// Choices, if any, replace the plain commands.
+pub(super) fn write_remedy_commands(out: &mut String, remedy: &Remedy, text_width: TextWidth) {
+    if remedy.choices.is_empty() {
+        write_commands(out, /* indentation */ 3, &remedy.commands);
+    }
+    for (heading, choice) in Choice::with_headings(&remedy.choices) {
+        write_labelled(
+            out,
+            &heading,
+            &with_invoked_names(&choice.text()),
+            text_width,
+        );
+        write_commands(out, /* indentation */ 5, &choice.commands);
+    }
+}
+
 /// Writes the commands without wrapping them, so that they can be copied.
-fn write_commands(out: &mut String, indentation: usize, commands: &[String]) {
+fn write_commands(out: &mut String, indentation: usize, commands: &[Command]) {
     for command in commands {
         let command = Style::Heading.paint(indented(&with_invoked_names(command), indentation + 2));
         let _ = writeln!(out, "{:indentation$}$ {command}", "");

@@ -124,6 +124,8 @@ fn long_evidence_is_cut_after_three_lines() {
 #[test]
 fn refusals() {
     let incident = || crashed("multiref");
+    let mut on_k3s = incident();
+    on_k3s.access.distribution = Some(model::Distribution::K3s);
     for (id, observation) in [
         ("target-healthy", cluster(3)),
         ("single-member", with_member_changed(cluster(1), 1, stop)),
@@ -132,7 +134,7 @@ fn refusals() {
             "quorum-would-be-lost",
             with_member_changed(cluster(3), 3, stop),
         ),
-        ("nospace", with_alarm(incident(), AlarmKind::NoSpace)),
+        ("nospace", with_alarm(on_k3s, AlarmKind::NoSpace)),
         (
             "corrupt-survivor",
             with_alarm(incident(), AlarmKind::Corrupt),

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::{CertificateFacts, StorageFacts, Termination};
+use super::{CertificateFacts, MovedManifest, StorageFacts, Termination};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostFacts {
@@ -43,6 +43,12 @@ pub struct HostFacts {
     /// The id of the recovery whose lock is in the data directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery_run: Option<String>,
+    /// The id of any other run whose lock is in the data directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub other_run: Option<String>,
+    /// The etcd manifests that were found elsewhere on the node, if the kubelet's directory has none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moved_manifests: Vec<MovedManifest>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -32,7 +32,9 @@ pub use host::{
     RequestFiles, SigningFiles,
 };
 pub use id::{ClusterId, MemberId};
-pub use manifest::{ACTIVE_MANIFEST, ManifestFile, ManifestFolder, STOPPED_MANIFEST};
+pub use manifest::{
+    ACTIVE_MANIFEST, ManifestFile, ManifestFolder, MovedManifest, STOPPED_MANIFEST,
+};
 pub use measurement::{
     CpuLimit, DeviceLoad, DiskWriter, LinkResult, Measurement, NodeLoad, PeerLink, ReadTimes,
 };
@@ -44,7 +46,9 @@ pub use node::{
     ApiServer, ClusterApiMachine, EtcdDeploymentSummary, KubernetesObservation, NodeCondition,
     NodeObservation,
 };
-pub use observation::{AccessReport, ListSource, OBSERVATION_SCHEMA, Observation, Via};
+pub use observation::{
+    AccessReport, ListSource, OBSERVATION_SCHEMA, Observation, RunState, UnfinishedRun, Via,
+};
 pub use pod::{PodEvent, PodFacts, Termination};
 pub use probe::{Probe, ProbeError, ProbeErrorKind};
 pub use process::{LogTail, ProcessKind, ProcessObservation, ProcessState};

@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{EtcdConfig, ProcessObservation};
+use super::{EtcdConfig, ProcessObservation, WalIdentity};
 
 pub const ACTIVE_MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 /// Where the plugins keep the manifest of a stopped member. The kubelet does not run it from there.
@@ -31,14 +31,40 @@ pub struct ManifestFile {
     pub problem: Option<String>,
 }
 
+/// An etcd manifest that the operator moved or copied out of the kubelet's directory.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MovedManifest {
+    pub path: String,
+    pub image: Option<String>,
+    /// The node's path of the data directory that it mounts.
+    pub data_dir: Option<String>,
+    /// The member whose log is in that directory.
+    pub identity: Option<WalIdentity>,
+}
+
+impl MovedManifest {
+    /// Returns the only candidate, if its data directory holds a member. Otherwise, the operator has to choose.
+    pub fn unambiguous(candidates: &[Self]) -> Option<&Self> {
+        match candidates {
+            [only] if only.identity.is_some() => Some(only),
+            _ => None,
+        }
+    }
+}
+
 impl ProcessObservation {
-    /// Whether the manifest is only at [`STOPPED_MANIFEST`].
+    pub fn moved_manifests(&self) -> &[MovedManifest] {
+        self.host.as_ref().map_or(&[], |host| &host.moved_manifests)
+    }
+
+    /// Whether the manifest is only in a place from which the kubelet does not run it.
     pub fn has_stopped_manifest(&self) -> bool {
-        self.has_file(STOPPED_MANIFEST) && !self.has_file(ACTIVE_MANIFEST)
+        (self.has_file(STOPPED_MANIFEST) || !self.moved_manifests().is_empty())
+            && !self.has_file(ACTIVE_MANIFEST)
     }
 
     pub fn has_kubeadm_manifest(&self) -> bool {
-        self.has_file(STOPPED_MANIFEST) || self.has_file(ACTIVE_MANIFEST)
+        self.has_stopped_manifest() || self.has_file(ACTIVE_MANIFEST)
     }
 
     fn has_file(&self, path: &str) -> bool {

@@ -108,6 +108,27 @@ pub struct Observation {
     /// What fills the database. It is read only if that decides the advice for a NOSPACE alarm.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contents: Option<Contents>,
+    /// The unfinished runs on this cluster whose journals are on this machine.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unfinished_runs: Vec<UnfinishedRun>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnfinishedRun {
+    pub id: String,
+    /// A phrase such as `the replacement of "n1"`.
+    pub title: String,
+    pub member: Option<String>,
+    pub state: RunState,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RunState {
+    Running,
+    Interrupted,
+    /// It was interrupted, and may carry out a decision that `repair` must not take, such as a new quota.
+    AwaitsOperator,
 }
 
 impl Observation {

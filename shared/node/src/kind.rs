@@ -90,5 +90,6 @@ impl NodeRequest<'_> {
         let view = diagnosis::view::ClusterView::new(self.observation);
         view.remove_command(view.member(self.listed_member()?.0.id)?)
             .filter(|_| !self.is_healthy())
+            .map(String::from)
     }
 }

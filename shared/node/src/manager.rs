@@ -133,6 +133,10 @@ pub trait MemberManager {
     /// Restores the saved definition and restart policy, and starts the process if it was running.
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError>;
 
+    /// Starts, unpauses or restarts the member with its current definition. On return, a process that was
+    /// running has exited, but its successor may not serve yet.
+    async fn restart(&self) -> Result<(), NodeError>;
+
     /// Finds out how to set the quota, and changes nothing.
     async fn plan_quota(&self, bytes: u64) -> Result<QuotaPlan, NodeError>;
 

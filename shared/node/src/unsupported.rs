@@ -95,7 +95,7 @@ mod tests {
         let refusal = refusal_for_candidate(&candidate, "n2", true).unwrap();
         let first = findings(observation.clone()).into_iter().take(1);
         let commands = first.flat_map(|finding| finding.remedy.commands);
-        (refusal, commands.collect())
+        (refusal, commands.map(String::from).collect())
     }
 
     #[test]

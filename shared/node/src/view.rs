@@ -77,7 +77,7 @@ pub struct NodeWording {
     pub process: String,
     /// How to switch to another etcd version.
     pub change_image: String,
-    pub unpause_command: String,
+
     /// How to join a member whose definition is lost.
     pub rejoin_advice: String,
     /// How to renew the certificates.

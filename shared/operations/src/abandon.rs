@@ -202,10 +202,10 @@ pub(crate) fn lock_file_refusal(
         }
     };
     refusal("Wait for that run if it is still running.").with_choices([
-        Choice::new("Resume it.", [options.resume_command(resume_name)]),
+        Choice::new("Resume it.", [options.resume_command(resume_name).into()]),
         Choice::new(
             "If it can be neither resumed nor rolled back, abandon it.",
-            abandon,
+            abandon.map(Into::into),
         ),
     ])
 }

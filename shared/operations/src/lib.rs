@@ -15,7 +15,9 @@ mod nodes;
 pub mod recover;
 mod registry;
 pub mod remove;
+pub mod repair;
 pub mod replace;
+pub mod restart;
 #[cfg(test)]
 mod simulation;
 mod steps;

@@ -6,14 +6,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use base::error::ShownError;
+use diagnosis::blockers::Candidate;
 use diagnosis::view::{MemberView, Target};
-use engine::Context;
 use engine::target::ResolvedTarget;
+use engine::{Context, Failure};
 use machine::Machine;
 use model::{Observation, ProcessKind};
 use node::view::Obstacle;
 use node::{MemberManager, NodeRequest, OpenOutcome};
 use planner::Refusal;
+
+use crate::abandon::lock_file_refusal;
 
 pub struct ReachedNode {
     pub manager: Rc<dyn MemberManager>,
@@ -69,4 +72,43 @@ pub async fn try_open(
     };
     let manager = manager.into();
     Ok(Some(ReachedNode { manager, machine }))
+}
+
+/// Looks for another run's lock file on the other nodes, if an alarm has prevented the lock in etcd. Each run
+/// writes its own file before it looks, so at least one of two concurrent runs finds the other.
+pub async fn check_other_locks(
+    context: &Context,
+    candidate: &Candidate<'_>,
+) -> Result<(), Failure> {
+    if context.has_etcd_lock() {
+        return Ok(());
+    }
+    let view = &candidate.view;
+    let own = candidate.member().map(|it| it.observed);
+    let others = view
+        .members
+        .iter()
+        .filter(|it| !own.is_some_and(|own| std::ptr::eq(own, it.observed)));
+    let reads = others.map(async |member| {
+        let resolved = resolve_member(member);
+        let request = open_request(context, view.observation, &resolved);
+        let node = try_open(context, &request, /* may_use_pod */ false)
+            .await
+            .ok()??;
+        node.manager.observe().await.ok()
+    });
+    for node in futures_util::future::join_all(reads)
+        .await
+        .into_iter()
+        .flatten()
+    {
+        if let Some(holder) = node
+            .lock
+            .as_ref()
+            .filter(|it| it.run != context.lock_holder.run)
+        {
+            return engine::refuse(lock_file_refusal(holder, &node, &context.options));
+        }
+    }
+    Ok(())
 }

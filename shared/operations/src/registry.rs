@@ -14,6 +14,7 @@ use crate::recover::Recovery;
 use crate::remove::Removal;
 use crate::replace::Replacement;
 use crate::replace::promote::Promotion;
+use crate::restart::Restart;
 
 pub struct Unfinished<'a> {
     /// The argument of `resume` or `rollback`: a run's id, or the name of its member.
@@ -121,6 +122,7 @@ impl Unfinished<'_> {
                     .drive(LeadershipTransfer::reopen(environment, run))
                     .await
             }
+            Some((Kind::Restart, run)) => driver.drive(Restart::reopen(environment, run)).await,
             Some((Kind::Promote, run)) => driver.drive(Promotion::reopen(environment, run)).await,
             Some((Kind::Recover, run)) => {
                 let recovery = Recovery::reopen(environment, run, decisions);

@@ -4,6 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::Command;
+
 /// One of several ways forward that exclude each other.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Choice {
@@ -14,11 +16,11 @@ pub struct Choice {
     pub loses: Option<String>,
     /// The commands to run, in order.
     #[serde(default)]
-    pub commands: Vec<String>,
+    pub commands: Vec<Command>,
 }
 
 impl Choice {
-    pub fn new(label: impl Into<String>, commands: impl IntoIterator<Item = String>) -> Self {
+    pub fn new(label: impl Into<String>, commands: impl IntoIterator<Item = Command>) -> Self {
         Self {
             label: label.into(),
             loses: None,
@@ -48,7 +50,7 @@ impl Choice {
         })
     }
 
-    pub(super) fn first_commands(choices: &[Self]) -> Vec<String> {
+    pub(super) fn first_commands(choices: &[Self]) -> Vec<Command> {
         choices
             .first()
             .map_or_else(Vec::new, |first| first.commands.clone())

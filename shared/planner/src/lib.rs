@@ -1,15 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! What the operator is told to do.
+//! Decides what to do about a whole cluster, and in which order.
+//!
+//! Each finding becomes a [`Proposal`]: a typed [`Need`], and the [`Remedy`] that would meet it if nothing else
+//! were wrong. [`plan`] checks the proposals against the [`Situation`], which has each member's
+//! [`StartSafety`], and returns one ordered [`Plan`]. It never reads the text of a remedy or a command.
 
 mod choice;
+mod command;
+mod decide;
 pub mod evidence;
+mod guard;
+mod operation;
+mod order;
+mod proposal;
 mod refusal;
 mod refusal_id;
 mod remedy;
+mod safety;
 pub mod script;
+mod situation;
+mod step;
 
 pub use choice::Choice;
+pub use command::{Action, Command};
+pub use decide::plan;
+pub use guard::precautions_for_repair;
+pub use operation::Operation;
+pub use order::Advice;
+pub use proposal::{Need, Proposal, Urgency};
 pub use refusal::Refusal;
 pub use refusal_id::RefusalId;
-pub use remedy::Remedy;
+pub use remedy::{Effect, Remedy};
+pub use safety::{Doubt, Hazard, StartSafety};
+pub use situation::{Activity, Member, MemberIndex, OpenRun, Quorum, Situation};
+pub use step::{Plan, Step, StepKind};

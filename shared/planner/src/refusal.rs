@@ -6,6 +6,7 @@ use base::error::ShownError;
 use serde::{Deserialize, Serialize};
 
 use super::{Choice, RefusalId};
+use crate::Command;
 use crate::script::indented;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,7 +20,7 @@ pub struct Refusal {
     pub steps: Vec<String>,
     /// Commands to run, in order. If there are choices, these are the commands of the first.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
-    pub commands: Vec<String>,
+    pub commands: Vec<Command>,
     /// Alternatives, of which the operator follows exactly one.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub choices: Vec<Choice>,
@@ -29,6 +30,19 @@ pub struct Refusal {
 }
 
 impl RefusalId {
+    /// Whether the refusal ends once the other steps of a plan have repaired or stopped members.
+    pub fn awaits_other_steps(self) -> bool {
+        matches!(
+            self,
+            Self::QuorumLost
+                | Self::QuorumWouldBeLost
+                | Self::ChangeWouldBeRefused
+                | Self::UnstartedMember
+                | Self::AnotherLearner
+                | Self::MemberUnhealthy
+        )
+    }
+
     /// Whether the refusal leaves a decision to the operator, and prints the command for each answer.
     pub fn asks_for_consent(self) -> bool {
         matches!(
@@ -92,8 +106,8 @@ impl Refusal {
     }
 
     #[must_use]
-    pub fn with_commands(mut self, commands: impl IntoIterator<Item = String>) -> Self {
-        self.commands.extend(commands);
+    pub fn with_commands(mut self, commands: impl IntoIterator<Item = impl Into<Command>>) -> Self {
+        self.commands.extend(commands.into_iter().map(Into::into));
         self
     }
 

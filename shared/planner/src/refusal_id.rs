@@ -124,8 +124,8 @@ refusals! {
         "the data of the remaining members could not be compared",
         "The new member could copy the wrong data, and its copy could not be verified.";
     Nospace "nospace":
-        "another member raised a NOSPACE alarm",
-        "etcd rejects all writes during the alarm, including the lock for the replacement.";
+        "a NOSPACE alarm prevents a helper pod, or the join of an RKE2 or k3s server",
+        "Both need to write to etcd. Over ssh, any other member can be replaced during the alarm.";
     CorruptSurvivor "corrupt-survivor":
         "another member has a CORRUPT alarm",
         "Its data must not be copied. Replace that member first.";
@@ -291,6 +291,12 @@ refusals! {
     MemberUnhealthy "member-unhealthy":
         "maintenance was requested while a member is unhealthy",
         "A member serves nothing while it is defragmented or restarted, so the cluster could lose its quorum. Only a leader that responds can hand over its role.";
+    StartUnsafe "start-unsafe":
+        "the member must not be started with its data or settings",
+        "A member that was wiped, restored or forced can stop the others, or serve different data.";
+    StartUnchecked "start-unchecked" override "--even-if-unchecked":
+        "nothing shows that the member's data fits the running cluster",
+        "Its files could not be read, or the leader no longer has the part of the log to compare them with.";
     NoSuccessor "no-successor":
         "the leadership cannot be moved to that member, or to any other",
         "etcd drops writes while it waits for the successor, which must be a healthy voter that has caught up.";

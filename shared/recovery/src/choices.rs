@@ -75,7 +75,7 @@ pub fn choices(evidence_by_source: &[Evidence], command: impl Fn(&str) -> String
         let others = members.filter(|it| outcome.ahead.contains(&it.name));
         let others: Vec<_> = others.map(Candidate::label).collect();
         let label = format!("Put the data of {} on every member.", member.label());
-        Choice::new(label, [command(&member.name)]).with_loss(match others.is_empty() {
+        Choice::new(label, [command(&member.name).into()]).with_loss(match others.is_empty() {
             // `--force-new-cluster` drops the entries above the stored commit index, which can include
             // acknowledged writes. Such a write is gone if every member that held it was started that way.
             true if evidence.was_forced => "no write that another choice would keep, but --force-new-cluster may already have discarded the last writes before it".to_owned(),

@@ -361,7 +361,7 @@ impl Evidence {
         member.role == Role::Voter || !self.is_membership_settled
     }
 
-    pub(super) fn quorum(&self) -> usize {
+    pub fn quorum(&self) -> usize {
         quorum_size(self.voters().count())
     }
 

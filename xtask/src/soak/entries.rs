@@ -249,12 +249,7 @@ pub const ENTRIES: &[Entry] = &[
     Entry {
         name: "recover-histories",
         what: "the recovery decisions on 100,000 simulated raft histories",
-        cargo: &[
-            "test",
-            "--package=diagnosis",
-            "--lib",
-            "recovery::simulation",
-        ],
+        cargo: &["test", "--package=recovery", "--lib", "simulation"],
         env: &[("RECOVERY_SEEDS", "100000")],
     },
     Entry {
@@ -409,6 +404,18 @@ pub const ENTRIES: &[Entry] = &[
             "ETCD_PROCEDURES_SOAK",
             "kubeadm-expired,kubeadm-expiring,kubeadm-probe,kubeadm-moved,kubeadm-all-moved",
         )],
+    },
+    Entry {
+        name: "repair-pairs",
+        what: "30 seeded pairs of faults on three or five systemd members, cured by repair and the decisions that it asks for",
+        cargo: MAINTENANCE,
+        env: &[("ETCD_MAINTENANCE_SOAK", "repair-pairs")],
+    },
+    Entry {
+        name: "repair-kubeadm",
+        what: "repair on kubeadm with two moved manifests, and with a NOSPACE alarm and a corrupt member",
+        cargo: MAINTENANCE,
+        env: &[("ETCD_MAINTENANCE_SOAK", "repair-kubeadm")],
     },
     Entry {
         name: "manual-procedures",

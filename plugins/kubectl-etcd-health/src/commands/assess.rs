@@ -82,6 +82,7 @@ pub async fn assess_cluster(
         // Ignore a failure, because this assessment does not need the cache.
         let _ = cache.save(&observation, &cache_keys);
     }
+    observation.unfinished_runs = engine::journal::unfinished_runs(&observation);
     let mut assessment = assess(observation);
     // This reads whole files of crashed members, which is too slow for each round of `--watch`.
     if is_thorough {

@@ -8,9 +8,7 @@ use base::error::{Kind, ShownError};
 use cli::output::Printer;
 use cli::system::shutdown_signal;
 use cluster::access::args::{AccessArgs, ViaArg};
-use cluster::access::{Environment, Settings, prompt_for_password, settings, targets_kube_context};
-use diagnosis::report::Assessment;
-use diagnosis::view::ClusterView;
+use cluster::access::{Environment, prompt_for_password, settings, targets_kube_context};
 use health_report::{ContextReport, FleetReport, OutputFormat, render};
 use kubernetes::{KubeOptions, cluster_roles, current_context};
 use model::Via;
@@ -73,7 +71,7 @@ async fn check_and_print(args: &CheckArgs, printer: Printer) -> Result<u8, Shown
     if let Ok(assessment) = &mut result
         && args.output != OutputFormat::Prometheus
     {
-        add_database_contents(assessment, settings).await;
+        cluster::top::add_database_contents(assessment, settings).await;
     }
     let options = report_options(args, printer);
     if args.output == OutputFormat::Prometheus {
@@ -88,21 +86,6 @@ async fn check_and_print(args: &CheckArgs, printer: Printer) -> Result<u8, Shown
         printer.data(&render(assessment, options));
     }
     Ok(exit_code(result?.verdict, args.fail_on))
-}
-
-/// Reads the keys of a database that fills its quota, because the advice for NOSPACE depends on them.
-async fn add_database_contents(assessment: &mut Assessment, settings: Settings) {
-    const TIMEOUT: Duration = Duration::from_secs(30);
-    if !ClusterView::new(&assessment.observation).needs_contents() {
-        return;
-    }
-    // Only the keys are needed, so this samples no writes and shows no progress.
-    let read = cluster::top::read_cluster(settings, Duration::ZERO, &|_| {});
-    if let Ok(Ok(report)) = tokio::time::timeout(TIMEOUT, read).await {
-        let mut observation = assessment.observation.clone();
-        observation.contents = Some(report.contents(&observation.access.flags));
-        *assessment = diagnosis::rules::assess(observation);
-    }
 }
 
 /// The context that was checked. It is empty if the cluster was selected without one.

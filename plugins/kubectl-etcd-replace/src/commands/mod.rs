@@ -10,6 +10,8 @@ mod plan;
 mod recover;
 mod rehearse;
 mod remove;
+mod repair;
+mod restart;
 mod resume;
 mod rollback;
 mod salvage;
@@ -27,10 +29,14 @@ use crate::{NAMES, exit};
 
 #[derive(Subcommand)]
 pub enum Command {
+    /// Run the plan of `kubectl etcd-health`, up to the first step that needs you
+    Repair(repair::RepairArgs),
     /// Replace the member of a node
     Node(node::NodeArgs),
     /// Show the plan with its equivalent manual commands (the same as `node NAME --dry-run`)
     Plan(plan::PlanArgs),
+    /// Start a stopped member, or restart members one at a time
+    Restart(restart::RestartArgs),
     /// Restore a cluster that has lost its quorum
     Recover(recover::RecoverArgs),
     /// Rebuild a snapshot from damaged data directories, without a cluster
@@ -76,6 +82,8 @@ pub fn run(command: Command, printer: Printer) -> Result<u8, ShownError> {
         .map_err(|error| ShownError::failed("cannot start").caused_by(error))?;
     runtime.block_on(async {
         let result = match command {
+            Command::Repair(args) => Box::pin(repair::run(&args, printer)).await,
+            Command::Restart(args) => Box::pin(restart::run(&args, printer)).await,
             Command::Node(args) => node::run(&args, printer).await,
             Command::Plan(args) => plan::run(&args, printer).await,
             Command::Recover(args) => recover::run(&args, printer).await,

@@ -4,15 +4,16 @@
 //! journal is on the machine that started it.
 
 use base::error::{Kind, ShownError};
-use clap::Parser;
 use cli::output::Printer;
 use cluster::access::args::AccessArgs;
 use engine::interrupt::cancel_on_interrupt;
 use engine::journal::{Run, is_in_use, load_runs};
+use engine::output::Format;
 use operations::{Continuation, Decisions, Unfinished};
 
-use crate::args::environment;
+use crate::args::{environment, parse_access_flags};
 use crate::exit;
+use crate::repair::Repair;
 
 /// Continues a run with its original flags, unless others are given. `name` is a member's name or a run id.
 pub async fn continue_run(
@@ -24,7 +25,8 @@ pub async fn continue_run(
     printer: Printer,
 ) -> Result<u8, ShownError> {
     let run = select_run(load_runs(&options.runs_dir)?, name)?;
-    let environment = environment_of(run.as_ref(), options, access, printer)?;
+    let (options, access) = flags_of(run.as_ref(), options, access)?;
+    let environment = environment(options, access.clone(), printer)?;
     let options = environment.options.clone();
     if let Some(run) = &run
         && let Some(outcome) = &run.outcome
@@ -47,6 +49,12 @@ pub async fn continue_run(
     let result = unfinished
         .resume_or_roll_back(environment, continuation)
         .await;
+    if let (Ok(exit::DONE), Continuation::Resume, Some(progress)) =
+        (&result, continuation, options.choices.repair.clone())
+    {
+        let mut repair = Repair::new(options, &access, progress, Format::Text, printer)?;
+        return Box::pin(repair.run()).await;
+    }
     let Some(advice) = run.and_then(|run| abandon_advice(&run.run, &options)) else {
         return result;
     };
@@ -79,17 +87,17 @@ pub async fn abandon(
     printer: Printer,
 ) -> Result<u8, ShownError> {
     let run = select_run(load_runs(&options.runs_dir)?, Some(name))?;
-    let environment = environment_of(run.as_ref(), options, access, printer)?;
+    let (options, access) = flags_of(run.as_ref(), options, access)?;
+    let environment = environment(options, access, printer)?;
     cancel_on_interrupt(operations::abandon(environment, name, run.as_ref(), yes)).await
 }
 
 /// Completes the user's flags with those in the run's journal.
-fn environment_of(
+fn flags_of(
     run: Option<&Run>,
     mut options: engine::Options,
     mut access: AccessArgs,
-    printer: Printer,
-) -> Result<engine::Environment, ShownError> {
+) -> Result<(engine::Options, AccessArgs), ShownError> {
     if let Some(run) = run {
         options.choices = options.choices.merge_with_earlier(run.choices.clone());
         options.aside_dir = options.aside_dir.or(run.aside_dir.clone());
@@ -101,7 +109,7 @@ fn environment_of(
             options.access_flags = access.to_flags();
         }
     }
-    environment(options, access, printer)
+    Ok((options, access))
 }
 
 /// Selects the unfinished run called `name`, any run with that id, or without `name` the only unfinished run.
@@ -124,32 +132,22 @@ fn select_run(mut runs: Vec<Run>, name: Option<&str>) -> Result<Option<Run>, Sho
     }
     if runs.is_empty() && name.is_none() {
         let error = ShownError::usage("no run that was started on this machine is unfinished");
-        return Err(error.with_hint(
-            "if it was started on another machine, pass the member's name and the access flags",
-        ));
+        return Err(error
+            .with_hint(
+                "if it was started on another machine, pass the member's name and the access flags",
+            )
+            .with_hint("if `repair` was interrupted between two operations, run it again"));
     }
     Ok(runs.pop())
 }
 
-#[derive(Parser)]
-#[command(no_binary_name = true)]
-struct Flags {
-    #[command(flatten)]
-    access: AccessArgs,
-}
-
-/// Parses the access flags that the run's journal stores as shell-quoted text.
 fn stored_access_flags(run: &Run) -> Result<AccessArgs, ShownError> {
-    let quoted_flags = run.access_flags.iter();
-    let words = quoted_flags.flat_map(|flag| shlex::split(flag).unwrap_or_default());
-    Flags::try_parse_from(words)
-        .map(|flags| flags.access)
-        .map_err(|error| {
-            ShownError::usage(format!(
-                "the access flags in the journal \"{}\" are not understood",
-                run.folder.display()
-            ))
-            .caused_by(error)
-            .with_hint("pass them again on the command line")
-        })
+    parse_access_flags(&run.access_flags).map_err(|error| {
+        ShownError::usage(format!(
+            "the access flags in the journal \"{}\" are not understood",
+            run.folder.display()
+        ))
+        .caused_by(error)
+        .with_hint("pass them again on the command line")
+    })
 }

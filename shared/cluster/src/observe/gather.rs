@@ -142,6 +142,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         members,
         hash_revision: list.cluster_id.and_then(|id| revisions.get(&id).copied()),
         contents: None,
+        unfinished_runs: Vec::new(),
         kubernetes: collector.kubernetes,
         manifest_folders,
     };

@@ -79,6 +79,7 @@ fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
         }],
         hash_revision: None,
         contents: None,
+        unfinished_runs: Vec::new(),
         kubernetes: None,
         manifest_folders: Vec::new(),
     })

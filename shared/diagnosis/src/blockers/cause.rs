@@ -87,7 +87,10 @@ fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     // A stopped member's log keeps its last error until the next start, so the start command goes first.
     let process = member.observed.process.as_ref()?;
     let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
-    if is_stopped && let Some(start) = view.member_start_command(member) {
+    if is_stopped
+        && let Some(start) = view.safe_start_command(member)
+        && view.may_start_members()
+    {
         refusal.commands.insert(0, start);
     }
     Some(refusal)
@@ -118,25 +121,14 @@ fn refusal_for_first_cause(
         member.label(),
         cause.description
     );
-    let must_stay_stopped = view.must_stay_stopped(member);
-    let files_warning = member
-        .unchecked_start_warning()
-        .filter(|_| view.is_down_despite_quorum(member) && !must_stay_stopped);
-    // `files_warning` says when to leave the member stopped, and "Otherwise" continues from that.
-    let next_step = if must_stay_stopped {
+    let next_step = if view.must_stay_stopped(member) {
         "Do not start it afterwards. If only the old error in its log remains, override this refusal."
-    } else if files_warning.is_some() {
-        "Otherwise, make sure that the member is started, and check it again."
-    } else if view.doubtful_data_warning(member).is_some() {
-        "Start it after the repair only if no member was wiped, restored or forced. Otherwise, override this refusal, because its log keeps the error until it starts."
+    } else if view.may_start_members() || view.start_safety(member).is_safe() {
+        "Then check it again."
     } else {
-        "Then make sure that the member is started, and check it again."
+        "Then check again. If the member stays stopped, its log keeps the error, so override this refusal."
     };
-    let remedy = format!(
-        "{}{} {next_step}",
-        cause.remedy,
-        files_warning.unwrap_or_default()
-    );
+    let remedy = format!("{} {next_step}", cause.remedy);
     let refusal = Refusal::new(RefusalId::WouldFail, sentence, remedy)
         .with_commands([view.commands().health_command()]);
     Some(view.with_repair_precaution(member, refusal))

@@ -80,7 +80,9 @@ fn a_fault_of_the_node_is_refused_for_the_cause_that_health_reports() {
             let observation = crashed(&[&format!("{version}/{fault}")]);
             let top = findings(observation.clone()).remove(0);
             assert_refused(&observation, &top.cause);
-            assert_refused(&observation, &top.remedy.text);
+            // The plan stops the member, repairs its node and starts it.
+            let steps = crate::rules::assess(observation.clone()).plan.steps;
+            assert_refused(&observation, &steps[1].remedy.text);
         }
     }
     for version in ["3.4.23-capnslog", "3.5.30-zap"] {
@@ -170,7 +172,10 @@ fn a_stopped_member_is_started_to_see_whether_the_cause_is_gone() {
     let mut observation = crashed(&["3.5.16/port-taken"]);
     process(&mut observation).state = ProcessState::Exited;
     let commands = blocker(&candidate(&observation)).unwrap().commands;
-    assert_eq!(commands[0], "docker -H ssh://root@10.0.0.2 start etcd");
+    assert_eq!(
+        commands[0],
+        "kubectl etcd-replace restart etcd-n2 --docker-host 'ssh://root@{address}'"
+    );
 }
 
 #[test]
@@ -271,9 +276,9 @@ fn an_expired_certificate_of_a_stopped_member_blocks_a_recovery() {
 fn a_member_stays_stopped_if_the_members_files_differ() {
     let observation = crashed(&["3.5.16/port-taken"]);
     let mut view = ClusterView::new(&observation);
-    view.files_differ = true;
+    view.comparison = crate::view::FileComparison::Differ;
     let remedy = would_fail(&view, &view.members[1]).unwrap().remedy;
-    assert!(remedy.contains("must not start, because the members hold different data"));
+    assert!(remedy.contains("Do not start etcd-n2: the members hold different data"));
     assert!(remedy.ends_with("override this refusal."), "{remedy}");
 }
 

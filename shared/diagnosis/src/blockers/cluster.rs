@@ -148,7 +148,7 @@ pub(super) fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
 
 impl Candidate<'_> {
     /// Refuses any write to etcd, even this tool's lock key, while the survivors' data differs.
-    pub(crate) fn data_mismatch_refusal(&self) -> Option<Refusal> {
+    pub fn data_mismatch_refusal(&self) -> Option<Refusal> {
         let differs =
             |one: &&MemberView<'_>| self.survivors().any(|m| self.view.data_differs(one, m));
         let names = labels(self.survivors().filter(differs));
@@ -190,10 +190,24 @@ fn alarm_refusal(
     Some(Refusal::new(id, sentence, remedy).with_commands(candidate.health_command()))
 }
 
+/// etcd changes its membership during the alarm, but an RKE2 or k3s server must also write keys to join.
 fn nospace_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let remedy = "Clear the alarm first. The health report says if anything prevents that.";
-    let refusal = alarm_refusal(candidate, AlarmKind::NoSpace, RefusalId::Nospace, remedy)?;
-    Some(refusal.with_commands([candidate.view.commands().defrag_command()]))
+    candidate
+        .view
+        .observation
+        .distribution()
+        .filter(|it| it.joins_automatically())?;
+    let remedy = "The new server could not start during the alarm. Remove the member if it is still listed, clear the \
+    alarm, and then check again.";
+    let mut refusal = alarm_refusal(candidate, AlarmKind::NoSpace, RefusalId::Nospace, remedy)?;
+    let remove = candidate
+        .entry()
+        .and_then(|it| candidate.remove_command(it.id));
+    refusal.commands.insert(
+        0,
+        remove.unwrap_or_else(|| candidate.view.commands().defrag_command()),
+    );
+    Some(refusal)
 }
 
 fn corrupt_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {

@@ -6,7 +6,7 @@
 
 use base::shell::join;
 use model::{ClusterApiMachine, Distribution, ProcessKind};
-use planner::{Refusal, RefusalId, Remedy};
+use planner::{Command, Refusal, RefusalId, Remedy};
 
 use super::Candidate;
 use crate::distributions::{HasProcedures as _, RemovalContext, RepairContext};
@@ -32,7 +32,7 @@ pub fn cluster_api_refusal(machine: Option<&ClusterApiMachine>) -> Refusal {
         }
         None => format!("kubectl get {kind} --all-namespaces"),
     };
-    managed_list_refusal("Cluster API", text, vec![command])
+    managed_list_refusal("Cluster API", text, vec![command.into()])
 }
 
 /// Appends a warning to the last step if any step contains an untested command.
@@ -44,7 +44,7 @@ fn with_caveat(mut steps: Vec<String>) -> Vec<String> {
     steps
 }
 
-fn managed_list_refusal(owner: &str, text: &str, commands: Vec<String>) -> Refusal {
+fn managed_list_refusal(owner: &str, text: &str, commands: Vec<Command>) -> Refusal {
     let sentence =
         format!("the member list is managed by {owner}, so this tool does not change it");
     Refusal::new(RefusalId::NotOursToChange, sentence, text).with_commands(commands)

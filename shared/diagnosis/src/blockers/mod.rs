@@ -18,6 +18,7 @@ mod quorum_tests;
 mod removal;
 #[cfg(test)]
 mod removal_tests;
+mod restart;
 mod target;
 
 pub use cause::would_fail;
@@ -26,7 +27,7 @@ pub use removal::MachineAccess;
 
 use model::releases::UNSAFE_LEARNERS;
 use model::{ListedMember, MemberId, ProbeErrorKind, ProcessState, Version};
-use planner::Refusal;
+use planner::{Command, Refusal};
 
 use crate::report::MemberHealth;
 use crate::view::{ClusterView, HashComparison, MemberView, Target};
@@ -213,11 +214,11 @@ impl<'a> Candidate<'a> {
     }
 
     /// The command that removes a member, unless that would be refused.
-    pub fn remove_command(&self, id: MemberId) -> Option<String> {
+    pub fn remove_command(&self, id: MemberId) -> Option<Command> {
         self.view.remove_command(self.view.member(id)?)
     }
 
-    fn health_command(&self) -> [String; 1] {
+    fn health_command(&self) -> [Command; 1] {
         [self.view.commands().health_command()]
     }
 }

@@ -4,8 +4,7 @@
 //!
 //! Promoting a healthy learner cannot lose the quorum: it adds one vote, and at most one more is needed.
 
-use base::shell::quote;
-use planner::{Refusal, RefusalId};
+use planner::{Command, Operation, Refusal, RefusalId};
 
 use super::{Candidate, cluster, quorum};
 use crate::view::learners::has_caught_up;
@@ -16,12 +15,15 @@ impl ClusterView<'_> {
     pub(crate) fn try_promote_command(
         &self,
         member: &MemberView<'_>,
-    ) -> Result<String, Box<Refusal>> {
+    ) -> Result<Command, Box<Refusal>> {
         let candidate = Candidate::new(self.clone(), Target::new(member.listed(), None));
-        let command = format!("kubectl etcd-replace node {}", quote(&member.cli_name()));
+        let operation = Operation::Replace {
+            member: member.cli_name(),
+            also_remove: Vec::new(),
+        };
         match candidate.promotion_blockers().into_iter().next() {
             Some(blocker) => Err(Box::new(blocker)),
-            None => Ok(self.commands().with_access_flags(&command)),
+            None => Ok(Command::run(operation, &self.observation.access.flags)),
         }
     }
 }

@@ -8,8 +8,8 @@
 
 use base::shell::quote;
 use model::releases::{ADD_NEEDS_ALL_VOTERS, UNSAFE_LEARNERS};
-use model::{ListedMember, ProbeErrorKind, ProcessState, Version, Via, quorum_size};
-use planner::{Refusal, RefusalId, Remedy};
+use model::{ListedMember, ProbeErrorKind, Version, Via, quorum_size};
+use planner::{Command, Operation, Refusal, RefusalId, Remedy};
 
 use super::{Candidate, Check};
 use crate::view::{ClusterView, MemberView, labels};
@@ -42,19 +42,22 @@ pub(crate) const RESTORE_STEPS: &[&str] = &[
 ];
 
 impl ClusterView<'_> {
-    pub(crate) fn recover_dry_run_command(&self) -> String {
+    pub fn recover_dry_run_command(&self) -> Command {
         let is_all_damaged =
             self.voters().count() > 0 && self.voters().all(|m| m.has_lost_its_data());
         // `--salvage` is harmless: `recover` ignores it if it finds an undamaged database and log after all.
-        self.recover_command_with(match is_all_damaged {
-            true => " --dry-run --salvage",
-            false => " --dry-run",
-        })
+        match is_all_damaged {
+            true => self.recover_command_with(" --dry-run --salvage"),
+            false => Command::run(Operation::CompareFiles, &self.direct_access()),
+        }
     }
 
-    /// Builds a `recover` command that reaches the nodes directly: the API server needs a quorum.
-    pub fn recover_command_with(&self, options: &str) -> String {
-        let command = &format!("kubectl etcd-replace recover{options}");
+    pub fn recover_command_with(&self, options: &str) -> Command {
+        Command::consent(&format!("recover{options}"), &self.direct_access())
+    }
+
+    /// Returns access flags that reach the nodes without the API server, which needs a quorum.
+    fn direct_access(&self) -> Vec<String> {
         let mut flags = self.observation.access.flags.iter();
         let reaches_nodes = match self.observation.access.via {
             Via::Ssh | Via::Docker => true,
@@ -63,8 +66,8 @@ impl ClusterView<'_> {
             _ => flags.any(|flag| flag.starts_with("--docker-host")),
         };
         match reaches_nodes {
-            true => self.commands().with_access_flags(command),
-            false => self.commands().over_ssh(command),
+            true => self.observation.access.flags.clone(),
+            false => self.commands().ssh_flags(),
         }
     }
 
@@ -135,20 +138,17 @@ impl ClusterView<'_> {
                 || m.no_response_error(&rejection).is_some()
         };
         let down = may_have_data.iter().copied().filter(|m| !is_up(m));
-        // A paused member still has its data in memory. Any other may have been wiped.
-        let is_paused = |m: &MemberView<'_>| m.process_state() == ProcessState::Paused;
-        let needs_file_check = !down.clone().all(is_paused);
+        let needs_file_check = down.clone().next().is_some();
         let mut text = match labels(down.clone()).as_str() {
             "" => "Check that the running members can reach each other on their peer ports \
                    (2380)."
                 .to_owned(),
-            names if needs_file_check => format!(
+            names => format!(
                 "The quorum returns when a majority of the members runs with the existing data. \
                  Check the files of {names} before you start anything, because members without \
                  their data can outvote the one that has it. The dry run does that, and prints the \
                  start commands or a recovery plan."
             ),
-            names => format!("Unpause {names}. The quorum then returns."),
         };
         if self.quorum.unknown_voters >= self.quorum.quorum {
             text.insert_str(
@@ -163,10 +163,8 @@ impl ClusterView<'_> {
             );
         }
         text += " Do not remove, replace or wipe any member.";
-        let paused = down.clone().filter(|m| is_paused(m));
-        let processes = paused.filter_map(|m| m.observed.process.as_ref());
-        let mut commands = Vec::from_iter(processes.filter_map(|it| builder.unpause_command(it)));
-        // Advise another health check first if unpausing is enough, or if a member's process was not seen.
+        let mut commands = Vec::new();
+        // Advise another health check first if no member is down, or if a member's process was not seen.
         // That check is cheaper than the dry run, which copies files.
         if !needs_file_check || down.clone().any(|m| m.observed.process.is_none()) {
             commands.push(builder.next_health_command());

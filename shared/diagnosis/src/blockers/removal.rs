@@ -5,7 +5,7 @@
 
 use base::shell::quote;
 use model::{ProcessState, quorum_size};
-use planner::{Refusal, RefusalId};
+use planner::{Command, Operation, Refusal, RefusalId};
 
 use super::{Candidate, cluster, quorum, target};
 use crate::view::learners::is_stalled_learner;
@@ -42,7 +42,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// The `remove` command for a member, unless that would be refused.
-    pub fn remove_command(&self, member: &MemberView<'_>) -> Option<String> {
+    pub fn remove_command(&self, member: &MemberView<'_>) -> Option<Command> {
         self.try_remove_command(member)?.ok()
     }
 
@@ -50,7 +50,7 @@ impl<'a> ClusterView<'a> {
     pub(crate) fn try_remove_command(
         &self,
         member: &MemberView<'_>,
-    ) -> Option<Result<String, Box<Refusal>>> {
+    ) -> Option<Result<Command, Box<Refusal>>> {
         let entry = member.listed()?;
         let candidate = Candidate::new(self.clone(), Target::new(Some(entry), None));
         // If the node was not reached, the command will state with `--destroyed` that it is gone.
@@ -63,14 +63,18 @@ impl<'a> ClusterView<'a> {
         }
         // Another entry can have the same name or address, but not the same id.
         let name = match entry.is_started() {
-            true => quote(&member.cli_name()),
+            true => member.cli_name(),
             false => entry.id.to_string(),
         };
-        let mut command = format!("kubectl etcd-replace remove {name}");
-        if machine == MachineAccess::Destroyed && !candidate.is_joining() {
-            command += &format!(" --destroyed {name}");
-        }
-        Some(Ok(self.commands().with_access_flags(&command)))
+        let flags = &self.observation.access.flags;
+        Some(Ok(
+            match machine == MachineAccess::Destroyed && !candidate.is_joining() {
+                true => {
+                    Command::consent(&format!("remove {0} --destroyed {0}", quote(&name)), flags)
+                }
+                false => Command::run(Operation::Remove { member: name }, flags),
+            },
+        ))
     }
 }
 

@@ -59,11 +59,18 @@ fn target_is_paused(candidate: &Candidate<'_>) -> Option<Refusal> {
     if candidate.process != ProcessState::Paused {
         return None;
     }
-    let process = candidate.member().and_then(|m| m.observed.process.as_ref());
-    let unpause = process.and_then(|p| candidate.view.commands().unpause_command(p));
+    let unpause = candidate
+        .member()
+        .and_then(|it| candidate.view.safe_start_command(it));
     let sentence = format!("member {} is paused", candidate.target.name);
-    let remedy = "Unpause it and check whether it becomes healthy.";
-    Some(Refusal::new(RefusalId::ProcessPaused, sentence, remedy).with_commands(unpause))
+    let (remedy, command) = match unpause {
+        Some(command) => ("Unpause it and check whether it becomes healthy.", command),
+        None => (
+            "The health report says whether it may be unpaused.",
+            candidate.view.commands().health_command(),
+        ),
+    };
+    Some(Refusal::new(RefusalId::ProcessPaused, sentence, remedy).with_commands([command]))
 }
 
 /// Refuses if the process has another name than the listed member, or none of its peer URLs.
@@ -102,13 +109,7 @@ fn identity_mismatch(candidate: &Candidate<'_>) -> Option<Refusal> {
         refusal.remedy = stop.text;
         return Some(refusal.with_commands(stop.commands));
     }
-    if view.must_stay_stopped(member) {
-        refusal.remedy += " Leave the member stopped until you replace it.";
-    }
-    refusal
-        .remedy
-        .extend(view.unchecked_reconnection_warning(std::slice::from_ref(member)));
-    Some(refusal.with_commands([candidate.etcdctl(&update)]))
+    Some(view.with_repair_precaution(member, refusal.with_commands([candidate.etcdctl(&update)])))
 }
 
 /// Refuses if the process at the target's address serves a cluster on other nodes.

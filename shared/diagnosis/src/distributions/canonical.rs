@@ -17,7 +17,7 @@ impl Procedures for Canonical {
     }
 
     fn recovery(&self) -> Option<Remedy> {
-        Some(Remedy::new("follow its disaster recovery procedure", []))
+        Some(Remedy::manual("follow its disaster recovery procedure", []))
     }
 }
 
@@ -49,12 +49,12 @@ impl MemberProcedures for Canonical {
             repair.etcdctl(&join(["member", "add", name, "--peer-urls", &peer_urls])),
             broken.ssh("snap start --enable k8s.etcd"),
         ];
-        Remedy::new(text, [chain(commands)])
+        Remedy::manual(text, [chain(commands)])
     }
 
     fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let text = "Remove the node through a healthy one. This also deletes the node's data if it is reachable.";
         let remove = format!("k8s remove-node --force {}", quote(repair.broken.node));
-        Remedy::new(text, [repair.peer.ssh(&remove)])
+        Remedy::manual(text, [repair.peer.ssh(&remove)])
     }
 }

@@ -26,7 +26,7 @@ impl Procedures for K0s {
     }
 
     fn recovery(&self) -> Option<Remedy> {
-        Some(Remedy::new(
+        Some(Remedy::manual(
             "restore a backup on a new controller and join the others to it",
             ["sudo k0s restore FILE".to_owned()],
         ))
@@ -61,12 +61,12 @@ impl MemberProcedures for K0s {
             )),
             broken.ssh("k0s start"),
         ];
-        Remedy::new(text, [chain(commands)])
+        Remedy::manual(text, [chain(commands)])
     }
 
     fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let text = "Stop k0s on that node if it is running, and remove the member through a healthy controller.";
-        Remedy::new(text, [leave_command(repair)])
+        Remedy::manual(text, [leave_command(repair)])
     }
 }
 

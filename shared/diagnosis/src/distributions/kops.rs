@@ -20,7 +20,7 @@ impl Procedures for Kops {
     }
 
     fn recovery(&self) -> Option<Remedy> {
-        Some(Remedy::new(
+        Some(Remedy::manual(
             "restore one of etcd-manager's backups, and then restart etcd-manager on every control-plane node",
             ["etcd-manager-ctl --backup-store=STORE restore-backup NAME".to_owned()],
         ))
@@ -39,12 +39,12 @@ impl MemberProcedures for Kops {
             broken.node, broken.entry.name
         );
         let commands = [repair.etcdctl(&format!("member remove {}", broken.entry.id))];
-        Remedy::new(text, commands)
+        Remedy::manual(text, commands)
     }
 
     fn remove_member(&self, _: &RepairContext<'_>) -> Remedy {
         let text = "etcd-manager replaces a lost machine by itself. To change the number of members, \
                  edit `etcdClusters` and the instance groups.";
-        Remedy::new(text, ["kops edit cluster".to_owned()])
+        Remedy::manual(text, ["kops edit cluster".to_owned()])
     }
 }

@@ -65,7 +65,7 @@ impl Procedures for Kubeadm {
             }
             let text = "No node has a usable copy of the CA's key. Have your CA issue the certificates \
                         again with the same names, and restart the control plane.";
-            return Remedy::new(text, []);
+            return Remedy::manual(text, []);
         }
         // kubeadm does not renew a CA, so openssl does that first.
         let mut commands = view.reissue_all(due, |file| file.role == CertificateRole::Ca);
@@ -81,6 +81,12 @@ impl Procedures for Kubeadm {
         let mut members = Vec::from_iter(due.iter().map(|(member, _)| *member));
         // Unhealthy members go first, without a wait: restarting them takes no working member away.
         members.sort_by_key(|member| member.health.is_healthy());
+        // Ending a process starts no member whose manifest is out of the kubelet's directory.
+        let restarted = members
+            .iter()
+            .copied()
+            .filter(|it| includes_ca(due) && !it.is_down());
+        let effects = view.restart_effects(&Vec::from_iter(restarted));
         for member in members {
             let mut script = vec![restart_static_pods(&format!(
                 "{etcd}kube-apiserver|{CONTROLLERS}"
@@ -102,7 +108,7 @@ impl Procedures for Kubeadm {
             true => " The Kubernetes CA is usually as old as etcd's, and is not renewed here.",
             false => " etcd uses the new files without a restart.",
         };
-        Remedy::new(format!("{text} {NEW_KUBECONFIG_NOTE}"), commands)
+        Remedy::manual(format!("{text} {NEW_KUBECONFIG_NOTE}"), commands).with_effects(effects)
     }
 
     /// Returns commands that back up `files`, run `edit` on them, and restart the kubelet and controllers.

@@ -3,8 +3,8 @@
 //! The manual steps printed for kubespray, which installs etcd with Ansible.
 
 use base::shell::quote;
-use planner::Remedy;
 use planner::script::step;
+use planner::{Effect, Remedy};
 
 use super::{Procedures, RemovalContext};
 use crate::procedures::{DueCertificates, includes_ca};
@@ -54,13 +54,14 @@ impl Procedures for Kubespray {
         view: &ClusterView<'a>,
         due: &[DueCertificates<'_, 'a>],
     ) -> Remedy {
-        if includes_ca(due) {
+        // The playbook starts every member.
+        if includes_ca(due) || view.members.iter().any(|it| view.must_stay_stopped(it)) {
             return view.renew_with_openssl(due);
         }
         let text = "Run the first command in your kubespray directory, with INVENTORY set to that of this \
                  cluster. It issues the certificates of all nodes and restarts etcd.";
         let command = format!("{PLAYBOOK} --tags etcd cluster.yml");
-        Remedy::new(text, [command])
+        Remedy::manual(text, [command]).with_effects(view.effects(Effect::Start, &view.members))
     }
 }
 

@@ -25,7 +25,7 @@ impl Procedures for OpenShift {
     }
 
     fn recovery(&self) -> Option<Remedy> {
-        Some(Remedy::new(
+        Some(Remedy::manual(
             "shut down the other control-plane nodes and restore the quorum on that member's node",
             ["sudo -E /usr/local/bin/quorum-restore.sh".to_owned()],
         ))
@@ -58,13 +58,13 @@ impl MemberProcedures for OpenShift {
                 broken.entry.id
             ),
         ];
-        Remedy::new(text, [chain(commands)])
+        Remedy::manual(text, [chain(commands)])
     }
 
     fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let text = "Delete its Machine and its Node. The etcd operator then removes the member.";
         let list_machines = oc(repair) + "get machines --namespace openshift-machine-api -o wide";
-        Remedy::new(text, [list_machines])
+        Remedy::manual(text, [list_machines])
     }
 }
 

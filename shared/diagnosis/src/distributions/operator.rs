@@ -14,7 +14,7 @@ impl Procedures for Operator {
     }
 
     fn recovery(&self) -> Option<Remedy> {
-        Some(Remedy::new("follow its disaster recovery procedure", []))
+        Some(Remedy::manual("follow its disaster recovery procedure", []))
     }
 }
 
@@ -24,11 +24,11 @@ impl MemberProcedures for Operator {
                     describes. Do not just delete its volume claim: that destroys the data, and in a \
                     plain StatefulSet the member cannot rejoin. There, remove the member, set its \
                     data aside, add it again, and start it with --initial-cluster-state=existing.";
-        Remedy::new(text, [])
+        Remedy::manual(text, [])
     }
 
     fn remove_member(&self, _: &RepairContext<'_>) -> Remedy {
         let text = "Change the number of replicas as its documentation describes.";
-        Remedy::new(text, [])
+        Remedy::manual(text, [])
     }
 }

@@ -84,7 +84,7 @@ pub trait Procedures {
             "They are managed by {}, so follow its procedure for rotating certificates.",
             owner.name()
         );
-        Remedy::new(text, [])
+        Remedy::manual(text, [])
     }
 
     /// Returns the distribution's own procedure for an address change, if editing the files would not work.

@@ -6,7 +6,7 @@ pub mod reset;
 
 use base::shell::quote;
 use model::url::bracket_ipv6;
-use planner::Remedy;
+use planner::{Activity, Effect, Remedy};
 
 use super::{Procedures, RemovalContext};
 use crate::procedures::{DueCertificates, NEW_KUBECONFIG_NOTE, includes_ca};
@@ -75,7 +75,7 @@ impl Procedures for Rancher {
 
     /// Returns only the introduction. `recover` appends the steps, which the `reset` module builds.
     fn recovery(&self) -> Option<Remedy> {
-        Some(Remedy::new("follow these steps", []))
+        Some(Remedy::manual("follow these steps", []))
     }
 
     /// Restarts the servers, which renews their certificates, and saves a new kubeconfig.
@@ -85,6 +85,20 @@ impl Procedures for Rancher {
         due: &[DueCertificates<'_, 'a>],
     ) -> Remedy {
         let Self { program, unit, .. } = *self;
+        // A stopped server renews its certificates when another step starts or replaces it.
+        let mut due = due.to_vec();
+        due.retain(|(it, _)| view.activity(it) != Activity::Stopped && !view.must_stay_stopped(it));
+        // The healthy servers wait until the others are back.
+        if due.iter().any(|(it, _)| !it.health.is_healthy()) {
+            due.retain(|(it, _)| !it.health.is_healthy());
+        }
+        let due = &due[..];
+        if due.is_empty() {
+            return Remedy::new(
+                "A server renews its certificates when it starts, so this needs no step of its own.",
+                [],
+            );
+        }
         // Without a quorum, the first server would wait for the others forever.
         let (restart, order) = match view.quorum_holds() {
             true => ("restart", "one at a time"),
@@ -95,7 +109,13 @@ impl Procedures for Rancher {
             let command = format!("systemctl {verb} {}", quote(seen_unit.unwrap_or(unit)));
             view.commands().on_member(member.observed, &command)
         };
-        let mut commands: Vec<_> = due.iter().map(|it| systemctl(restart, it)).collect();
+        let mut commands: Vec<_> = due
+            .iter()
+            .map(|it| match view.restart_command(it.0) {
+                Some(checked) if it.0.health.is_healthy() => checked.into(),
+                _ => systemctl(restart, it),
+            })
+            .collect();
         if !view.quorum_holds() {
             // This waits for the pending start, during which the server writes its kubeconfig.
             commands.extend(due.first().map(|it| systemctl("start", it)));
@@ -119,6 +139,7 @@ impl Procedures for Rancher {
             );
         }
         text.extend(self.caveat());
-        Remedy::new(text, commands)
+        Remedy::manual(text, commands)
+            .with_effects(view.effects(Effect::Start, due.iter().map(|(it, _)| *it)))
     }
 }

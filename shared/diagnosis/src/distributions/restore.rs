@@ -18,13 +18,13 @@ pub fn restore_snapshot(distribution: Option<Distribution>, path: &str) -> Remed
             let steps = (1..)
                 .zip(restore_steps(owner, path))
                 .map(|(number, step)| format!("\n{number}. {step}"));
-            Remedy::new(
+            Remedy::manual(
                 format!("Restore it as follows.{}", steps.collect::<String>()),
                 [],
             )
         }
         // These are the settings of `pkg/backup/etcd_unix.go` in k0s.
-        Some(Distribution::K0s) => Remedy::new(
+        Some(Distribution::K0s) => Remedy::manual(
             "k0s itself restores only a whole backup archive. Instead, stop k0s on every controller, and move \
              /var/lib/k0s/etcd aside. Run this command on one controller with its peer ADDRESS, and give the new \
              directory the owner of the old one. Then start that controller, and join the others again. \
@@ -34,7 +34,7 @@ pub fn restore_snapshot(distribution: Option<Distribution>, path: &str) -> Remed
                  --initial-cluster \"$(hostname)=https://ADDRESS:2380\" --initial-advertise-peer-urls https://ADDRESS:2380"
             )],
         ),
-        _ => Remedy::new(
+        _ => Remedy::manual(
             "The directory does not show which distribution it belongs to. Any restore command for etcd snapshots \
              accepts the file. With kubeadm, RKE1 or systemd, this command shows the plan for the restore.",
             [format!(

@@ -2,8 +2,8 @@
 
 //! The manual steps printed for RKE1, which runs etcd in Docker and reconciles the nodes with cluster.yml.
 
-use planner::Remedy;
 use planner::script::{chain, step};
+use planner::{Effect, Remedy};
 
 use super::{Procedures, RemovalContext};
 use crate::procedures::{DueCertificates, includes_ca};
@@ -42,7 +42,7 @@ impl Procedures for Rke1 {
 
     fn renew_certificates<'a>(
         &self,
-        _: &ClusterView<'a>,
+        view: &ClusterView<'a>,
         due: &[DueCertificates<'_, 'a>],
     ) -> Remedy {
         let text = "Run the first command in the directory that has cluster.yml and cluster.rkestate. \
@@ -51,7 +51,8 @@ impl Procedures for Rke1 {
             true => "rke cert rotate --rotate-ca",
             false => "rke cert rotate",
         };
-        Remedy::new(text, [command.to_owned()])
+        Remedy::manual(text, [command.to_owned()])
+            .with_effects(view.effects(Effect::Start, &view.members))
     }
 
     /// Advises setting each moved member's data aside, then removing its node and adding it again. RKE treats
@@ -73,7 +74,7 @@ impl Procedures for Rke1 {
                 "{warning} The other members have no quorum, so RKE can use the new addresses only \
                  by restoring a snapshot, which loses the writes made after it."
             );
-            return Some(Remedy::new(text, []));
+            return Some(Remedy::manual(text, []));
         }
         let text = format!(
             "{warning} To keep the new address, run these commands, which take a backup and set the \
@@ -89,8 +90,8 @@ impl Procedures for Rke1 {
                 view.backup_suffix()
             ),
         ];
-        let mut commands = vec![view.commands().snapshot_command()];
+        let mut commands = vec![view.commands().snapshot_command().into()];
         commands.extend(moved.map(|member| view.script_on_member(member, &set_aside)));
-        Some(Remedy::new(text, [chain(commands)]))
+        Some(Remedy::manual(text, [chain(commands)]))
     }
 }

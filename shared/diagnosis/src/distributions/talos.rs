@@ -26,7 +26,7 @@ impl Procedures for Talos {
     }
 
     fn recovery(&self) -> Option<Remedy> {
-        Some(Remedy::new(
+        Some(Remedy::manual(
             "save that member's database, reset the control-plane nodes and bootstrap one of them from it. Add `--recover-skip-hash-check` if the file is a copy of the database and not a snapshot",
             ["talosctl --nodes NODE bootstrap --recover-from FILE".to_owned()],
         ))
@@ -47,14 +47,14 @@ impl MemberProcedures for Talos {
             talosctl(peer, &format!("etcd remove-member {}", broken.entry.id)),
             talosctl(broken, reset),
         ];
-        Remedy::new(text, [chain(commands)])
+        Remedy::manual(text, [chain(commands)])
     }
 
     fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let text =
             "If the node works, run `talosctl etcd leave` on it. If it is gone, run this command.";
         let remove = format!("etcd remove-member {}", repair.broken.entry.id);
-        Remedy::new(text, [talosctl(&repair.peer, &remove)])
+        Remedy::manual(text, [talosctl(&repair.peer, &remove)])
     }
 }
 

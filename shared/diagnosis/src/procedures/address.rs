@@ -7,8 +7,8 @@
 use base::shell::quote;
 use model::url::{host, is_loopback};
 use model::{CertificateRole, Distribution, ProcessKind, ProcessState, Via};
-use planner::Remedy;
 use planner::script::chain_if_any;
+use planner::{Command, Effect, Remedy};
 
 use crate::distributions::HasProcedures as _;
 use crate::view::{AddressChange, ClusterView, MemberView};
@@ -21,7 +21,7 @@ impl<'a> ClusterView<'a> {
         &self,
         moves: &[(&MemberView<'a>, AddressChange)],
     ) -> Remedy {
-        // `rules::precautions` puts the stop of any other unsafe member before the commands.
+        // The planner puts the stop of any other unsafe member before the commands.
         for (_, member) in self.listed() {
             if (member.observed.answered() || member.has_lost_its_data())
                 && let Some(stop) = self.stop_before_member_update(member)
@@ -43,9 +43,12 @@ impl<'a> ClusterView<'a> {
             }
             (false, _) => "Correct the member list. The data is not changed.",
         });
-        // The old address is not offered, because it would also let a member in a crash loop start.
-        if let Some(remedy) = self.restart_prerequisite(&restarted) {
-            return remedy;
+        // The planner withholds any start with such settings, and says how to correct them.
+        if restarted
+            .iter()
+            .any(|it| self.start_safety(it).settings_repair(it.label()).is_some())
+        {
+            return Remedy::new(text, []).with_effects(self.restart_effects(&restarted));
         }
         if !restarted.is_empty()
             && let Some(remedy) = procedures.change_address(self, moves)
@@ -59,7 +62,7 @@ impl<'a> ClusterView<'a> {
             let has_node_access = matches!(self.observation.access.via, Via::Ssh | Via::Local);
             let next_check = match has_node_access || self.observation.kubernetes.is_none() {
                 true => self.commands().health_command(),
-                false => self.commands().over_ssh("kubectl etcd-health"),
+                false => self.commands().health_over_ssh(),
             };
             let text = format!("{text} To keep the new address, {step} Then run the check again.");
             return Remedy::new(text, [next_check]);
@@ -73,15 +76,18 @@ impl<'a> ClusterView<'a> {
         if needs_recovery {
             text += " No member can reach another, so these steps recover the cluster at the new \
                      addresses. They need every node.";
-            commands.push(self.recover_command_with(""));
+            commands.push(self.recover_command_with("").into());
         } else if restarted.iter().any(|it| self.awaits_comparison(it)) {
             text += " No member responds, so they leave etcd stopped. The dry run then compares the \
                      members' files, and says how to continue.";
-            commands.push(self.recover_dry_run_command());
+            commands.push(self.recover_dry_run_command().into());
         } else if commands.is_empty() {
             // Only the member list is outdated, and it cannot be updated without a quorum.
-            commands.push(self.recover_dry_run_command());
+            commands.push(self.recover_dry_run_command().into());
         } else {
+            if restarted.iter().any(|it| self.stays_stopped_after_move(it)) {
+                text += " They leave a member stopped unless its start is known to be safe, and the next check says how to continue.";
+            }
             final_check = Some(self.commands().health_command());
         }
         if has_new_address {
@@ -92,7 +98,19 @@ impl<'a> ClusterView<'a> {
         }
         text.extend(self.manual_restart_note(&restarted));
         text.extend(procedures.caveat());
-        Remedy::new(text, chain_if_any(commands).into_iter().chain(final_check))
+        let (stopped, started): (Vec<_>, Vec<_>) = restarted
+            .iter()
+            .copied()
+            .partition(|it| self.stays_stopped_after_move(it));
+        Remedy::new(
+            text,
+            chain_if_any(commands)
+                .map(Command::from)
+                .into_iter()
+                .chain(final_check),
+        )
+        .with_effects(self.effects(Effect::Stop, stopped))
+        .with_effects(self.effects(Effect::Start, started))
     }
 
     /// Advises stopping a member that must not reach its peers, unless it is already stopped.
@@ -116,7 +134,9 @@ impl<'a> ClusterView<'a> {
         let stop = process.and_then(|it| self.commands().stop_command(it));
         Some(Remedy::new(
             text,
-            stop.into_iter().chain([self.commands().health_command()]),
+            stop.map(Command::from)
+                .into_iter()
+                .chain([self.commands().health_command()]),
         ))
     }
 
@@ -126,7 +146,7 @@ impl<'a> ClusterView<'a> {
 
     /// Whether only `recover` can tell which members may start at their new addresses. One that was forced or
     /// restored would serve its old data, and could make its peers exit.
-    pub(crate) fn must_compare_files_after_move(&self) -> bool {
+    fn must_compare_files_after_move(&self) -> bool {
         let has_reference = self.voters().any(|peer| peer.answers_as_listed);
         self.needs_recovery_at_new_addresses() || (self.quorum.voters > 1 && !has_reference)
     }
@@ -137,7 +157,7 @@ impl<'a> ClusterView<'a> {
     }
 
     pub(crate) fn stays_stopped_after_move(&self, member: &MemberView<'_>) -> bool {
-        self.awaits_comparison(member) || self.must_stay_stopped(member)
+        self.awaits_comparison(member) || !self.start_safety(member).is_safe()
     }
 
     /// Returns the commands that update the certificates, the member list and the settings.

@@ -22,19 +22,28 @@ pub(crate) type DueCertificates<'v, 'a> = (&'v MemberView<'a>, Vec<&'a Certifica
 impl<'a> ClusterView<'a> {
     /// Returns the distribution's renewal commands as one chain, followed by a health check.
     pub(crate) fn renewal_remedy(&self, due: &[DueCertificates<'_, 'a>]) -> Remedy {
-        // These installers can restart every member, whichever certificate is due.
-        let restarts_all = matches!(
-            self.observation.distribution(),
-            Some(Distribution::Kubespray | Distribution::Rke1)
-        );
         let members = Vec::from_iter(due.iter().map(|(member, _)| *member));
-        if let Some(remedy) = self.renewal_prerequisite(&members, restarts_all || includes_ca(due))
-        {
-            return remedy;
+        let renews_at_start = self
+            .observation
+            .distribution()
+            .is_some_and(Distribution::joins_automatically);
+        let expired = members.iter().copied().filter(|it| {
+            self.may_have_expired_certificate(it) && !(renews_at_start && it.is_down())
+        });
+        let effects = self.cure_effects(expired);
+        if let Some(remedy) = self.renewal_prerequisite(&members) {
+            return remedy.with_effects(effects);
         }
-        let mut remedy = self.observation.procedures().renew_certificates(self, due);
+        let mut remedy = self
+            .observation
+            .procedures()
+            .renew_certificates(self, due)
+            .with_effects(effects);
         if !remedy.commands.is_empty() {
-            remedy.commands = vec![chain(remedy.commands), self.commands().health_command()];
+            remedy.commands = vec![
+                chain(remedy.commands.into_iter().map(String::from)).into(),
+                self.commands().health_command(),
+            ];
         } else if !matches!(self.observation.access.via, Via::Ssh | Via::Local) {
             remedy.text += " With `--ssh USER@HOST`, this check also reads the certificate files \
                             and detects the distribution.";
@@ -43,42 +52,23 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Returns what the user must do before these members get new certificates, if anything.
-    fn renewal_prerequisite(
-        &self,
-        members: &[&MemberView<'_>],
-        restarts_etcd: bool,
-    ) -> Option<Remedy> {
+    fn renewal_prerequisite(&self, members: &[&MemberView<'_>]) -> Option<Remedy> {
         let running = members
             .iter()
             .copied()
             .filter(|it| it.process_state() == ProcessState::Running);
         let cut_off = Vec::from_iter(running.filter(|it| !it.observed.answered()));
         let unlisted = labels(cut_off.iter().copied().filter(|it| it.listed().is_none()));
-        let unhealthy = labels(self.voters().filter(|it| !it.health.is_healthy()));
-        let text = if self.quorum_holds() && !unlisted.is_empty() {
-            let listed = labels(self.voters());
-            format!(
-                "etcd runs on {unlisted}, outside the cluster of {listed}, and would exit once it reconnects. \
+        if !self.quorum_holds() || unlisted.is_empty() {
+            return None;
+        }
+        let listed = labels(self.voters());
+        let text = format!(
+            "etcd runs on {unlisted}, outside the cluster of {listed}, and would exit once it reconnects. \
                  After --force-new-cluster, it can hold writes that this cluster lacks. To keep that data, \
                  stop {listed}, and repair the certificates before you try a recovery. \
-                 Otherwise, stop {unlisted}."
-            )
-        } else if !restarts_etcd {
-            return None;
-        } else if let Some(remedy) = self.restart_prerequisite(&Vec::from_iter(&self.members)) {
-            return Some(remedy);
-        } else if self.quorum_holds() && self.quorum.tolerance <= 0 && !unhealthy.is_empty()
-            // If a certificate has already failed, the renewal is what brings the member back.
-            && cut_off.is_empty()
-            && !members.iter().any(|it| self.may_have_expired_certificate(it))
-        {
-            format!(
-                "The repair restarts etcd, which would interrupt the quorum. First bring back {unhealthy}."
-            )
-        } else {
-            return None;
-        };
-        let text = format!("{text} Then run the check again to get the commands.");
+                 Otherwise, stop {unlisted}. Then run the check again to get the commands."
+        );
         Some(Remedy::new(text, [self.commands().health_command()]))
     }
 
@@ -105,6 +95,7 @@ impl<'a> ClusterView<'a> {
                  member's node has the CA's key beside its certificate, as NAME.key or NAME-key.pem."
             ),
         };
+        let mut effects = Vec::new();
         if !includes_ca(due) {
             text += " etcd uses the new files without a restart. Renew the client certificates of \
                      the API servers too.";
@@ -118,12 +109,13 @@ impl<'a> ClusterView<'a> {
                 text +=
                     " Leave stopped members stopped. The next check says whether they may start.";
             }
+            effects = self.restart_effects(&members);
             if manual_members.is_empty() {
                 commands.extend(self.restart_commands(&members));
                 text.extend(self.manual_restart_note(&members));
             }
         }
-        Remedy::new(text, commands)
+        Remedy::manual(text, commands).with_effects(effects)
     }
 
     /// Advises a restart of the members that still trust the CA from before a renewal.
@@ -132,7 +124,7 @@ impl<'a> ClusterView<'a> {
         if let Some(text) = self.doubt_about_ca() {
             return Remedy::new(text, [health]);
         }
-        if let Some(remedy) = self.renewal_prerequisite(members, /* restarts_etcd */ true) {
+        if let Some(remedy) = self.renewal_prerequisite(members) {
             return remedy;
         }
         let mut text = "etcd reads its CA only at startup. These commands verify the certificates with the new \
@@ -145,7 +137,9 @@ impl<'a> ClusterView<'a> {
             .iter()
             .filter_map(|it| self.verify_ca_command(it));
         let steps = chain_if_any(checks.chain(self.restart_commands(members)).collect());
-        Remedy::new(text, steps.into_iter().chain([health]))
+        Remedy::new(text, steps.map(Into::into).into_iter().chain([health]))
+            .with_effects(self.cure_effects(members.iter().copied()))
+            .with_effects(self.restart_effects(members))
     }
 
     /// Says why the members may not trust each other after a restart. A CA with a new key can have the old name.
@@ -208,12 +202,17 @@ impl<'a> ClusterView<'a> {
     }
 
     fn restart_commands(&self, members: &[&MemberView<'_>]) -> Vec<String> {
-        let restart =
-            |it: &&MemberView<'_>| Some(self.script_on_member(it, &self.restart_service(it)?));
         // Unhealthy members go first, because restarting them takes no working member away.
         let mut members = members.to_vec();
         members.sort_by_key(|member| member.health.is_healthy());
-        members.iter().filter_map(restart).collect()
+        // `restart` refuses a healthy member while another is down. A later check reports the unloaded CA.
+        if self.voters().any(MemberView::is_down) {
+            members.retain(|member| !member.health.is_healthy());
+        }
+        members
+            .iter()
+            .flat_map(|it| self.restart_lines(it))
+            .collect()
     }
 
     /// Returns an openssl command for each wanted file. It skips those that no node can sign.

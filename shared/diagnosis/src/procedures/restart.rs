@@ -1,48 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Decides whether a printed procedure may restart members, and builds the restart of a systemd service.
+//! Builds the restart of a systemd service within a printed procedure.
 
 use base::shell::quote;
 use model::Distribution;
-use planner::Remedy;
+use planner::{Effect, MemberIndex};
 
 use crate::view::{ClusterView, MemberView, labels};
 
 impl ClusterView<'_> {
-    /// Returns what the user must do before a procedure can restart these members, if anything.
-    pub(crate) fn restart_prerequisite(&self, members: &[&MemberView<'_>]) -> Option<Remedy> {
-        let steps = String::from_iter(members.iter().filter_map(|it| self.settings_step(it)));
-        let text = format!(
-            "The repair restarts etcd, which is not safe yet. {steps}Then run the check again to get the \
-             commands."
-        );
-        (!steps.is_empty()).then(|| Remedy::new(text, [self.commands().health_command()]))
-    }
-
-    fn settings_step(&self, member: &MemberView<'_>) -> Option<String> {
-        let (name, host) = (member.label(), member.host());
-        if let Some(reason) = host.and_then(|host| host.unchecked_settings.as_ref()) {
-            return Some(format!(
-                "Member {name} would start with settings that were not checked: {reason}. On its node, \
-                 remove what must not take effect, such as force-new-cluster, and only then run \
-                 `systemctl daemon-reload`. "
-            ));
-        }
-        let reload = match host.is_some_and(|host| host.unit.is_some()) {
-            true => ", and run `systemctl daemon-reload` on its node",
-            false => "",
-        };
-        self.start_would_remove_peers(member)
-            .then(|| format!("Remove force-new-cluster from the settings of {name}{reload}. "))
-    }
-
-    pub(crate) fn start_would_remove_peers(&self, member: &MemberView<'_>) -> bool {
-        // A running process keeps the flag after it was removed from the unit.
-        let in_unit = member.host().and_then(|host| host.unit_forces_new_cluster);
-        // There are 0 voters if the member list is unknown.
-        in_unit.unwrap_or_else(|| member.has_force_new_cluster()) && self.quorum.voters != 1
-    }
-
     /// Whether a systemd unit runs etcd itself, and not a distribution's program such as k3s.
     pub(crate) fn is_plain_service(&self, member: &MemberView<'_>) -> bool {
         use Distribution::{Etcdadm, Kubespray};
@@ -79,7 +45,39 @@ impl ClusterView<'_> {
         })
     }
 
-    /// Returns the script lines that restart the member's unit. Check [`Self::restart_prerequisite`] first.
+    /// Returns the commands that restart a member's unit. `restart` needs a member that responds to it.
+    pub(crate) fn restart_lines(&self, member: &MemberView<'_>) -> Vec<String> {
+        match self
+            .restart_command(member)
+            .filter(|_| member.health.is_healthy() && self.is_plain_service(member))
+        {
+            Some(restart) => vec![
+                self.commands()
+                    .on_member(member.observed, "systemctl daemon-reload"),
+                restart.into(),
+            ],
+            None => Vec::from_iter(
+                self.restart_service(member)
+                    .map(|it| self.script_on_member(member, &it)),
+            ),
+        }
+    }
+
+    /// Declares the starts of [`Self::restart_service`], which leaves a member with dangerous data stopped.
+    pub(crate) fn restart_effects(
+        &self,
+        members: &[&MemberView<'_>],
+    ) -> Vec<(MemberIndex, Effect)> {
+        self.effects(
+            Effect::Start,
+            members
+                .iter()
+                .copied()
+                .filter(|it| !self.must_stay_stopped(it)),
+        )
+    }
+
+    /// Returns the script lines that restart the member's unit.
     pub(crate) fn restart_service(&self, member: &MemberView<'_>) -> Option<Vec<String>> {
         if self.needs_manual_restart(member) {
             return None;

@@ -2,10 +2,12 @@
 
 //! Advice for a kubeadm member that the operator stopped by moving its manifest.
 
-use model::{ACTIVE_MANIFEST, EtcdConfig, Observation, ProcessObservation, STOPPED_MANIFEST, Via};
+use base::shell::quote;
+use model::{ACTIVE_MANIFEST, MovedManifest, STOPPED_MANIFEST};
+use planner::Choice;
 use planner::script::bash;
 
-use crate::commands::{Commands, ssh};
+use crate::view::{ClusterView, MemberView};
 
 /// Returns script lines that move the manifest to [`STOPPED_MANIFEST`], unless that is already done.
 pub(crate) fn move_manifest_away() -> [String; 2] {
@@ -30,39 +32,44 @@ pub(crate) fn static_pod_stop_script() -> String {
 /// Says how to let the plugins check the member. Moving the manifest back would start it unchecked.
 pub fn moved_manifest_hint() -> String {
     format!(
-        "If etcd was stopped on kubeadm by moving its manifest, make sure that the file is at \
-         {STOPPED_MANIFEST} on each such node, creating the directory if necessary. etcd then stays stopped, \
+        "If etcd was stopped on kubeadm by moving its manifest, and that file was not found, move it to \
+         {STOPPED_MANIFEST}, creating the directory if necessary. etcd then stays stopped, \
          and its data can be checked."
     )
 }
 
-/// Returns the command that starts the static pod on the machine at `address`, unless its settings forbid it.
-pub fn static_pod_start_command(
-    observation: &Observation,
-    address: &str,
-    settings: &EtcdConfig,
-    has_active_manifest: bool,
-) -> Option<String> {
-    if settings.is_true("force-new-cluster") {
-        return None;
-    }
-    // A kubelet whose API server is down can ignore a new manifest for minutes, unless it is restarted.
-    let mut command = "systemctl restart kubelet".to_owned();
-    if !has_active_manifest {
-        let activate = format!("mv -nT {STOPPED_MANIFEST} {ACTIVE_MANIFEST}");
-        command = bash(&[activate, command]);
-    }
-    match observation.access.via {
-        Via::Local => Some(format!("sudo {command}")),
-        Via::Ssh => Some(ssh(address, &command)),
-        _ => None,
-    }
-}
-
-/// The command that brings a stopped or paused member back.
-pub fn start_command(observation: &Observation, process: &ProcessObservation) -> Option<String> {
-    match process.state {
-        model::ProcessState::Paused => Commands(observation).unpause_command(process),
-        _ => Commands(observation).start_command(process),
+impl ClusterView<'_> {
+    /// Offers each moved manifest, if the operator has to say which one belongs to the member.
+    pub fn manifest_choices(&self, member: &MemberView<'_>) -> Vec<Choice> {
+        let process = member.observed.process.as_ref();
+        let candidates = process.map_or(&[][..], |it| it.moved_manifests());
+        let choice = |manifest: &MovedManifest| {
+            let data = match (&manifest.data_dir, manifest.identity) {
+                (Some(path), Some(identity)) => {
+                    format!("{path:?}, which holds member {}", identity.member)
+                }
+                (Some(path), None) => format!("{path:?}, in which no log was found"),
+                (None, _) => "no directory of the node".to_owned(),
+            };
+            let image = manifest.image.as_deref().unwrap_or("no image");
+            let label = format!("Use {:?}. It runs {image} on {data}.", manifest.path);
+            let script = [
+                "mkdir -p /etc/kubernetes/kubectl-etcd".to_owned(),
+                format!("mv -nT {} {STOPPED_MANIFEST}", quote(&manifest.path)),
+            ];
+            Choice::new(
+                label,
+                [
+                    self.script_on_member(member, &script).into(),
+                    self.commands().health_command(),
+                ],
+            )
+        };
+        let needs_choice = MovedManifest::unambiguous(candidates).is_none();
+        candidates
+            .iter()
+            .filter(|_| needs_choice)
+            .map(choice)
+            .collect()
     }
 }

@@ -3,6 +3,7 @@
 //! The health of a single member.
 
 use model::MemberId;
+use planner::StartSafety;
 use serde::{Deserialize, Serialize};
 
 /// Whether a member works. An unknown member is not assumed to be dead.
@@ -47,6 +48,9 @@ pub struct MemberAssessment {
     pub id: Option<MemberId>,
     pub label: String,
     pub health: MemberHealth,
+    /// `None` only in the report of an earlier release.
+    #[serde(default)]
+    pub start: Option<StartSafety>,
     /// The id of the worst finding about the member.
     pub top_finding: Option<String>,
 }

@@ -3,6 +3,7 @@
 //! The result of a health check: the verdict, the quorum figures and the findings.
 
 use model::{MemberId, Observation};
+use planner::Plan;
 use serde::{Deserialize, Serialize};
 
 use super::{Finding, MemberAssessment};
@@ -76,6 +77,8 @@ pub struct Assessment {
     pub members: Vec<MemberAssessment>,
     /// Findings, worst first.
     pub findings: Vec<Finding>,
+    #[serde(default)]
+    pub plan: Plan,
     /// The checks that could not run. For these, the absence of a finding proves nothing.
     #[serde(default)]
     pub skipped_checks: Vec<SkippedChecks>,

@@ -5,7 +5,7 @@
 
 use base::shell::quote;
 use model::{Distribution, ProbeErrorKind, ProcessState, Version, Via};
-use planner::{Choice, Refusal, RefusalId, Remedy};
+use planner::{Choice, Command, Effect, Hazard, Need, Operation, Refusal, RefusalId, Remedy};
 
 use crate::blockers::Candidate;
 use crate::report::Finding;
@@ -15,26 +15,22 @@ use crate::view::{ClusterView, MemberView, Target, labels, process_state};
 /// server, which uses only its own node's etcd member (`ControlPlaneKubeletLocalMode`).
 const KUBELET_LOCAL_MODE: Version = Version::new(1, 33, 0);
 
-/// Begins the advice against a replacement. `with_alternative_to_joining` tests for this prefix.
+/// Begins the advice against a replacement.
 const NOT_YET: &str = "Do not replace it yet";
 
 pub(super) const SSH_USER_HINT: &str = "To log in as another user, write USER@{address}.";
 
 impl<'a> ClusterView<'a> {
     /// Adds the commands that replace the member, or says why it must not be replaced yet.
-    pub(super) fn advise_replacement(
-        &self,
-        mut finding: Finding,
-        member: &MemberView<'_>,
-    ) -> Finding {
+    pub(super) fn advise_replacement(&self, finding: Finding, member: &MemberView<'_>) -> Finding {
+        let mut finding = finding.needing(Need::NewData);
         if !self.belongs_to_cluster(member) {
-            return finding.with_remedy(format!(
+            return finding.blocked(format!(
                 "{NOT_YET}: its settings and its log do not show that it belonged to this \
                  cluster. On its node, `kubectl etcd-health db DIRECTORY` shows what its files hold. If you \
                  know that it was a member, run the `node` command of etcd-replace with its name and \
                  `--dry-run`. If it belongs to another cluster, keep its data, and leave its node out of \
-                 the access flags for this one."
-            ));
+                 the access flags for this one."), None);
         }
         // An unreachable member may still be working, with two exceptions. If its node's kubelet depends on
         // it, the member's failure explains why the node is unreachable. If it logs another cluster id, it is
@@ -44,19 +40,58 @@ impl<'a> ClusterView<'a> {
             && !self.kubelet_depends_on(member)
             && !self.logs_another_cluster(member);
         if may_be_running {
-            return finding.with_remedy(format!(
+            let text = format!(
                 "{NOT_YET}: it is unreachable and may still be running. Check its node first."
-            ));
+            );
+            return finding.blocked(text, None);
         }
         let candidate = self.candidate(member);
         let mut commands = vec![self.replace_command(member, /* also_remove */ &[])];
-        if let Some(blocker) = blocker_against_advice(&candidate) {
-            let Some(joint) = self.joint_replacement(&candidate) else {
-                return explain_blocker(finding, blocker);
-            };
-            finding.remedy.text = joint.text;
-            commands = joint.commands;
+        let mut blocker = blocker_against_advice(&candidate);
+        if let Some(joint) = blocker
+            .as_ref()
+            .and_then(|_| self.joint_replacement(&candidate))
+        {
+            (finding.remedy.text, commands, blocker) = (joint.text, joint.commands, None);
         }
+        let finding = finding.with_effects(
+            [Effect::Stop, Effect::Start]
+                .map(|it| self.effects(it, [member]))
+                .concat(),
+        );
+        let finding = self.add_replacement(finding, member, &candidate, commands);
+        let Some(blocker) = blocker else {
+            return finding;
+        };
+        let Refusal {
+            id,
+            sentence,
+            remedy,
+            ..
+        } = &blocker;
+        let text = match id {
+            RefusalId::QuorumLost => format!("{NOT_YET}: {sentence}."),
+            _ => format!("{NOT_YET}: {sentence} ({id}). {remedy}"),
+        };
+        let removed = self.effects(Effect::Stop, (*id == RefusalId::Nospace).then_some(member));
+        let mut finding = finding.blocked(text, Some(blocker)).with_effects(removed);
+        // Only our own operation checks again that the blockers are gone, so no other command is printed early.
+        if let Some(later) = &mut finding.remedy.later
+            && (candidate.managed_by().is_some() || candidate.has_target_blocker())
+        {
+            let text = "Then run the check again, which says how to repair this member.";
+            **later = Remedy::new(text, [self.commands().health_command()]);
+        }
+        finding
+    }
+
+    fn add_replacement(
+        &self,
+        finding: Finding,
+        member: &MemberView<'_>,
+        candidate: &Candidate<'_>,
+        commands: Vec<Command>,
+    ) -> Finding {
         // If the distribution has its own way to replace a member, advise that instead.
         if let Some(procedure) = candidate.distribution_procedure() {
             return finding
@@ -64,13 +99,12 @@ impl<'a> ClusterView<'a> {
                 .with_commands(procedure.commands);
         }
         let mut finding = finding.with_commands(commands);
-        // Two kinds of blocker can remain: those that `blocker_against_advice` skips, such as a request for
-        // consent, and those that a joint replacement avoids.
+
         let blockers = candidate.blockers();
         let blocked_by = |id| blockers.iter().find(|blocker| blocker.id == id);
         // The member's data may be what the operator wants to keep: a restored backup, or newer writes.
         if self.may_be_restored(member)
-            || self.has_entries_that_leader_lacks(member)
+            || self.start_safety(member).hazard() == Some(Hazard::Ahead)
             || blocked_by(RefusalId::MoreDataThanHere).is_some()
         {
             finding = self.offer_recovery_from_member(finding, member);
@@ -116,7 +150,9 @@ impl<'a> ClusterView<'a> {
         {
             return finding;
         }
-        let finding = finding.with_command(self.replace_command(member, &[]));
+        let finding = finding
+            .needing(Need::NewData)
+            .with_command(self.replace_command(member, &[]));
         let mut finding = self.offer_recovery_from_member(finding, member);
         let warning = "First check that the cluster that answers has your data, because it may have been started empty. ";
         finding.remedy.text.insert_str(0, warning);
@@ -128,11 +164,13 @@ impl<'a> ClusterView<'a> {
         if member.listed().is_some() || !member.has_logged_removal() {
             return finding;
         }
-        let remove = format!("kubectl etcd-replace remove {}", quote(&member.cli_name()));
+        let remove = Operation::Remove {
+            member: member.cli_name(),
+        };
         let retire = Choice::new(
             "Retire the machine. This stops etcd and sets its data aside. Then leave the machine \
              out of your access flags.",
-            [self.with_node_access(member, &remove)],
+            [Command::run(remove, &self.node_access(member))],
         );
         with_alternative_to_joining(finding, "Add it to the cluster again.", retire)
     }
@@ -239,28 +277,25 @@ impl<'a> ClusterView<'a> {
         Some(Remedy::new(text, commands))
     }
 
-    pub(super) fn replace_command(
-        &self,
-        member: &MemberView<'_>,
-        also_remove: &[String],
-    ) -> String {
-        let mut command = format!("kubectl etcd-replace node {}", quote(&member.cli_name()));
-        for name in also_remove {
-            command += &format!(" --also-remove {}", quote(name));
-        }
-        self.with_node_access(member, &command)
+    pub fn replace_command(&self, member: &MemberView<'_>, also_remove: &[String]) -> Command {
+        let operation = Operation::Replace {
+            member: member.cli_name(),
+            also_remove: also_remove.to_vec(),
+        };
+        Command::run(operation, &self.node_access(member))
     }
 
-    /// Completes a plugin command with access flags that reach the member's node.
-    fn with_node_access(&self, member: &MemberView<'_>, command: &str) -> String {
+    /// Returns the access flags that reach the member's node.
+    pub(crate) fn node_access(&self, member: &MemberView<'_>) -> Vec<String> {
         if self.needs_ssh(member) {
-            return self.commands().over_ssh(command);
+            return self.commands().ssh_flags();
         }
-        let command = self.commands().with_access_flags(command);
-        match self.unnamed_ssh_destination(member) {
-            Some(destination) => format!("{command} --ssh {}", quote(destination)),
-            None => command,
-        }
+        let mut flags = self.observation.access.flags.clone();
+        flags.extend(
+            self.unnamed_ssh_destination(member)
+                .map(|it| format!("--ssh {}", quote(it))),
+        );
+        flags
     }
 
     /// Returns the `--ssh` destination to add for an unlisted member whose node the user's flags do not name.
@@ -286,6 +321,8 @@ impl<'a> ClusterView<'a> {
             Via::Ssh | Via::Docker => false,
             Via::Local => member.observed.process.is_none(),
             _ if is_rke2_or_k3s => true,
+            // etcd cannot store a helper pod during the alarm.
+            _ if self.has_nospace_alarm() && !member.is_seen_on_node() => true,
             _ => member.observed.process.is_none() || self.kubelet_depends_on(member),
         }
     }
@@ -303,21 +340,14 @@ impl<'a> ClusterView<'a> {
 /// Offers two choices: the finding's advice to join the machine, headed by `label`, and `other`. If the join
 /// is blocked, the finding's commands only remove the blocker, so they get another label.
 pub(super) fn with_alternative_to_joining(finding: Finding, label: &str, other: Choice) -> Finding {
-    let label = match finding.remedy.text.starts_with(NOT_YET) {
+    let label = match finding.remedy.is_blocked {
         true => "If it should be a member, correct this first, and then check again.",
         false => label,
     };
-    finding.with_alternative(label, other)
-}
-
-fn explain_blocker(finding: Finding, blocker: Refusal) -> Finding {
-    let (id, sentence, remedy) = (blocker.id, &blocker.sentence, &blocker.remedy);
-    // The finding about the quorum says what to do.
-    if id == RefusalId::QuorumLost {
-        return finding.with_remedy(format!("{NOT_YET}: {sentence}."));
-    }
-    let text = format!("{NOT_YET}: {sentence} ({id}). {remedy}");
-    finding.with_remedy(text).with_commands(blocker.commands)
+    let mut finding = finding.with_alternative(label, other);
+    // The join is only one of the choices, so the plan must not make it later without asking.
+    finding.remedy.later = None;
+    finding
 }
 
 /// The first blocker that rules out advising a replacement. Skips those that only ask the user for consent.

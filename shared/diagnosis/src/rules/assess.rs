@@ -3,13 +3,11 @@
 //! Runs all rules on an observation, and assembles the health report.
 
 use model::{MemberObservation, Observation};
-use planner::Remedy;
 
 use super::merge::merge_by_cause;
 use super::skipped::skipped_checks;
 use super::summary::summary;
-use super::{ClusterView, FAMILIES, member_health, outage};
-use crate::distributions::HasProcedures as _;
+use super::{ClusterView, FAMILIES, outage};
 use crate::report::{
     Assessment, Finding, MemberAssessment, REPORT_SCHEMA, Severity, Subject, Verdict,
 };
@@ -17,10 +15,7 @@ use crate::report::{
 pub fn assess(observation: Observation) -> Assessment {
     let view = ClusterView::new(&observation);
     let mut findings = merge_by_cause(&view, view.check_all());
-    for finding in &mut findings {
-        defer_to_recovery(&mut finding.remedy, &view);
-        add_caveats(&mut finding.remedy, &observation);
-    }
+    let plan = super::proposals::plan(&view, &mut findings);
     let verdict = verdict_of(&view, &findings);
     let summary = summary(&view, verdict, &findings);
     let skipped_checks = skipped_checks(&view);
@@ -28,11 +23,17 @@ pub fn assess(observation: Observation) -> Assessment {
     let members: Vec<_> = observation
         .members
         .iter()
+        .filter_map(|it| {
+            view.members
+                .iter()
+                .find(|member| std::ptr::eq(member.observed, it))
+        })
         .map(|member| MemberAssessment {
-            id: member.id(),
-            label: member.label.clone(),
-            health: member_health(&observation, member),
-            top_finding: top_finding(&findings, member),
+            id: member.observed.id(),
+            label: member.label().to_owned(),
+            health: member.health.clone(),
+            start: Some(view.start_safety(member)),
+            top_finding: top_finding(&findings, member.observed),
         })
         .collect();
     let healthy = members.iter().filter(|m| m.health.is_healthy());
@@ -44,6 +45,7 @@ pub fn assess(observation: Observation) -> Assessment {
         healthy_members: healthy.filter_map(|m| m.id).collect(),
         members,
         findings,
+        plan,
         skipped_checks,
         observation,
     }
@@ -93,32 +95,4 @@ impl ClusterView<'_> {
         }
         findings
     }
-}
-
-/// Advises `resume` in place of commands that the locks of an unfinished recovery would refuse.
-fn defer_to_recovery(remedy: &mut Remedy, view: &ClusterView<'_>) {
-    let needs_lock = |command: &String| {
-        let arguments = command.strip_prefix("kubectl etcd-replace ");
-        let verb = arguments.and_then(|arguments| arguments.split(' ').next());
-        matches!(verb, Some("node" | "plan" | "remove" | "recover"))
-    };
-    if let Some(run) = view.observation.unfinished_recovery()
-        && remedy.all_commands().any(needs_lock)
-    {
-        *remedy = Remedy::new(
-            "A recovery is not finished. Unless it is still running, resume it on the machine that \
-             started it. Do not start any member yourself.",
-            [view.commands().resume_command(run)],
-        );
-    }
-}
-
-fn add_caveats(remedy: &mut Remedy, observation: &Observation) {
-    #[cfg(test)]
-    super::tests::evidence::assert_known(&remedy.text, remedy.all_commands());
-    if remedy.all_commands().any(|it| it.contains("etcdctl ")) {
-        remedy.text.extend(observation.procedures().etcdctl_note());
-    }
-    let untested_warning = planner::evidence::caveat(&remedy.text, remedy.all_commands());
-    remedy.text.extend(untested_warning);
 }

@@ -3,7 +3,7 @@
 //! Groups the findings that report the same problem on several members, so that it is shown once. The JSON
 //! report keeps a finding for each member, because scripts select findings by their subject.
 
-use planner::Choice;
+use planner::{Choice, Command};
 
 use crate::report::{Finding, Subject};
 
@@ -74,7 +74,7 @@ fn choice_texts(finding: &Finding) -> impl Iterator<Item = String> {
 }
 
 /// Appends the new commands. If both lists end with the same command, such as a check, it stays last.
-fn merge_commands(commands: &mut Vec<String>, more: &[String]) {
+fn merge_commands(commands: &mut Vec<Command>, more: &[Command]) {
     let last = commands.pop_if(|last| more.last() == Some(last));
     add_new(commands, more.iter());
     add_new(commands, last.iter());

@@ -5,7 +5,7 @@
 
 use base::human::pluralize;
 use base::shell::quote;
-use planner::{Choice, Remedy};
+use planner::{Choice, Effect, Need, Remedy};
 
 use super::family::{addresses, consistency, identity};
 use super::outage::{SEPARATE_RESTORE_SYMPTOMS, hide_symptoms};
@@ -68,12 +68,6 @@ pub(super) fn merge_divergence_findings(view: &ClusterView<'_>, findings: &mut V
         let revision = format!("revision {}", history.revision());
         finding = finding.with_evidence(format!("status of {}", history.names()), revision);
     }
-    // Withdraw any advice to replace a member, which would discard its history without saying so.
-    let is_replacement = |command: &String| command.contains("etcd-replace node");
-    let advises_replacement = |f: &Finding| f.remedy.all_commands().any(is_replacement);
-    for other in findings.iter_mut().filter(|f| advises_replacement(f)) {
-        other.remedy = Remedy::new("Choose which data to keep first.", []);
-    }
     let finding = view.advise_histories(finding);
     findings.push(finding.clone());
     let symptom_ids = [
@@ -93,6 +87,7 @@ impl ClusterView<'_> {
     /// Offers a recovery from each history. If a member does not answer, its history is unknown, so
     /// this advises `recover --dry-run`, which reads the files.
     pub(super) fn advise_histories(&self, mut finding: Finding) -> Finding {
+        (finding.need, finding.remedy) = (Need::DataChoice, Remedy::default());
         let histories = self.histories();
         let answering = self.members.iter().filter(|m| m.observed.answered());
         // A separately restored member lists only itself, so only its settings reveal peers that are silent.
@@ -111,6 +106,7 @@ impl ClusterView<'_> {
         finding
             .with_remedy(self.choice_introduction())
             .with_choices(choices)
+            .with_effects(self.effects(Effect::Start, &self.members))
     }
 
     /// Offers two choices: replace the member as `finding` advises, or recover from its data.

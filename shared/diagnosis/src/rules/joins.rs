@@ -6,7 +6,7 @@
 
 use base::shell::quote;
 use model::{ProcessState, Via};
-use planner::Choice;
+use planner::{Choice, Command, Need, RefusalId};
 
 use crate::report::Finding;
 use crate::view::{ClusterView, InitialPeers, MemberView, bootstrap_ids, parse_initial_cluster};
@@ -23,7 +23,7 @@ const JOIN_ERRORS: &[&str] = &[
 ];
 
 impl MemberView<'_> {
-    pub(super) fn has_no_data(&self) -> bool {
+    pub(crate) fn has_no_data(&self) -> bool {
         self.storage().is_some_and(|storage| storage.is_empty)
     }
 
@@ -33,7 +33,7 @@ impl MemberView<'_> {
         problems.any(|it| log.is_crash_cause(it) && JOIN_ERRORS.contains(&it.id.as_str()))
     }
 
-    pub(super) fn is_down(&self) -> bool {
+    pub(crate) fn is_down(&self) -> bool {
         matches!(
             self.process_state(),
             ProcessState::Exited | ProcessState::Created | ProcessState::Restarting
@@ -59,13 +59,24 @@ impl ClusterView<'_> {
                 self.advise_replacement(finding.with_remedy(text), member)
             }
         };
-        match self.remove_command(member) {
-            Some(remove) => finding.with_alternative(
-                "Finish the join.",
-                Choice::new("Cancel the join.", [remove]),
+        let finding = finding.needing(Need::Join);
+        self.offer_to_cancel_join(finding, member)
+    }
+
+    pub(super) fn offer_to_cancel_join(
+        &self,
+        finding: Finding,
+        member: &MemberView<'_>,
+    ) -> Finding {
+        let cancel = match self.try_remove_command(member) {
+            Some(Ok(remove)) => Choice::new("Cancel the join.", [remove]),
+            Some(Err(blocker)) if blocker.id == RefusalId::NotOursToChange => Choice::new(
+                format!("Cancel the join. {}", blocker.remedy),
+                blocker.commands,
             ),
-            None => finding,
-        }
+            _ => return finding,
+        };
+        finding.with_alternative("Finish the join.", cancel)
     }
 
     /// Returns the `flag=value` to set before `etcd-replace node` can run, if any. That command
@@ -141,7 +152,7 @@ impl ClusterView<'_> {
                 "If {name} should be a member and {host} is still its address, include its node in the check."
             );
             let command = self.command_including_node(&missing, "kubectl etcd-health");
-            choices.push(Choice::new(label, command));
+            choices.push(Choice::new(label, command.map(Command::check)));
         }
         if choices.is_empty() {
             // A founding member's settings name no peers, and these access methods have no list of nodes.

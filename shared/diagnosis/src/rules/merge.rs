@@ -66,8 +66,7 @@ const CAUSES_AND_SYMPTOMS: &[(&str, &str)] = &[
     (disk::SLOW.id, load::PROPOSALS_FAILED.id),
 ];
 
-/// Merges the findings, adds the advice that depends on several of them, and sorts them by severity. The
-/// result does not depend on the order of the members.
+/// Merges the findings and sorts them by severity. The result does not depend on the order of the members.
 pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> Vec<Finding> {
     // Several steps take the first matching finding, so the list is sorted again between them.
     let mut findings = merge_duplicates(findings);
@@ -79,9 +78,6 @@ pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> 
     merge_symptoms(&mut findings);
     merge_node_findings(view, &mut findings);
     sort(&mut findings);
-    super::start_safety::warn_against_unsafe_starts(view, &mut findings);
-    super::precautions::correct_owners_first(view, &mut findings);
-    super::precautions::keep_unsafe_members_stopped(view, &mut findings);
     attach_complaints(view, &mut findings);
     for finding in &mut findings {
         deduplicate_and_limit(finding);

@@ -18,11 +18,11 @@ mod merge;
 mod outage;
 mod past_slowness;
 mod peer_log_evidence;
-mod precautions;
+mod proposals;
 pub mod recheck;
 mod rule;
 mod skipped;
-mod start_safety;
+
 mod summary;
 #[cfg(test)]
 mod tests;

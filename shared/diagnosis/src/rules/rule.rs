@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use planner::{Choice, Remedy};
+use planner::{Choice, Command, Effect, MemberIndex, Need, Refusal, Remedy};
 
 use crate::report::{Evidence, Finding, FindingId, Severity, Subject};
 use crate::view::MemberView;
@@ -56,6 +56,7 @@ impl Rule {
             title: self.title.to_owned(),
             evidence: Vec::new(),
             cause: cause.into(),
+            need: Need::Attention,
             remedy: Remedy::new(self.remedy, []),
             reference: self.reference.to_owned(),
             symptoms: Vec::new(),
@@ -119,13 +120,42 @@ impl Finding {
         self
     }
 
-    pub(crate) fn with_command(self, command: impl Into<String>) -> Self {
+    pub(crate) fn needing(mut self, need: Need) -> Self {
+        self.need = need;
+        self
+    }
+
+    pub(crate) fn with_effects(mut self, effects: Vec<(MemberIndex, Effect)>) -> Self {
+        self.remedy.effects.extend(effects);
+        self
+    }
+
+    /// Says why the operation that would help cannot run. The remedy so far is kept for later, if the other
+    /// steps of a plan can remove the blocker.
+    pub(crate) fn blocked(mut self, text: String, blocker: Option<Refusal>) -> Self {
+        let can_wait = blocker
+            .as_ref()
+            .is_some_and(|it| it.id.awaits_other_steps());
+        // The finding about the quorum says how to restore it.
+        let blocker = blocker.filter(|it| it.id != planner::RefusalId::QuorumLost);
+        self.remedy = Remedy {
+            is_blocked: true,
+            later: can_wait.then(|| Box::new(self.remedy)),
+            ..Remedy::new(text, blocker.into_iter().flat_map(|it| it.commands))
+        };
+        self
+    }
+
+    pub(crate) fn with_command(self, command: impl Into<Command>) -> Self {
         self.with_commands([command.into()])
     }
 
     /// Appends commands to run, whichever choice is made.
-    pub(crate) fn with_commands(mut self, commands: impl IntoIterator<Item = String>) -> Self {
-        for command in commands {
+    pub(crate) fn with_commands(
+        mut self,
+        commands: impl IntoIterator<Item = impl Into<Command>>,
+    ) -> Self {
+        for command in commands.into_iter().map(Into::into) {
             for choice in &mut self.remedy.choices {
                 choice.commands.push(command.clone());
             }

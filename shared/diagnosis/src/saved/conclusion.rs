@@ -268,5 +268,5 @@ fn remedy(verdict: Verdict, platform: Option<Platform>) -> Option<Remedy> {
         ),
         _ => (CHECK, "kubectl etcd-health"),
     };
-    Some(Remedy::new(text, [command.to_owned()]))
+    Some(Remedy::manual(text, [command.to_owned()]))
 }

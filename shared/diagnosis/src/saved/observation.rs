@@ -79,6 +79,7 @@ impl Roster {
                 .collect(),
             hash_revision: None,
             contents: None,
+            unfinished_runs: Vec::new(),
             kubernetes: None,
             manifest_folders: Vec::new(),
         }

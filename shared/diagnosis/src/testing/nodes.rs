@@ -5,8 +5,8 @@
 use jiff::SignedDuration;
 use model::{
     CertificateFile, CertificateRole, CgroupDriver, Distribution, HostAddress, HostFacts,
-    KubeletFacts, Observation, ProbeErrorKind, ProcessKind, ProcessObservation, ProcessState,
-    SigningFiles, Termination, Via,
+    KubeletFacts, LogContent, Observation, ProbeErrorKind, ProcessKind, ProcessObservation,
+    ProcessState, SigningFiles, StoredRaftState, Termination, Via, WalIdentity,
 };
 
 use super::{certificate, cluster, fail_all_probes, member_mut, now};
@@ -111,6 +111,7 @@ pub fn with_moved_members(size: usize, members: &[usize]) -> Observation {
             &["172.17.0.1", &format!("192.168.0.{index}")],
         );
         fail_all_probes(member_mut(&mut observation, index), ProbeErrorKind::NoRoute);
+        set_sound_files(&mut observation, index);
     }
     observation
 }
@@ -130,8 +131,29 @@ pub fn stopped_by_kubelet(change: impl FnOnce(&mut KubeletFacts)) -> Observation
         ..KubeletFacts::default()
     };
     change(&mut facts);
+    set_sound_files(&mut observation, 1);
     host(&mut observation, 1).kubelet = Some(facts);
     let process = process(&mut observation, 1);
     (process.state, process.restart_count) = (ProcessState::Restarting, Some(5));
     observation
+}
+
+/// Gives the member files that were read, and that fit the cluster.
+pub fn set_sound_files(observation: &mut Observation, index: usize) {
+    let raft = StoredRaftState {
+        log: LogContent::Used,
+        is_database_read: true,
+        is_in_leader_log: Some(true),
+        ..StoredRaftState::default()
+    };
+    let storage = process(observation, index)
+        .host
+        .get_or_insert_default()
+        .storage
+        .get_or_insert_default();
+    storage.identity = Some(WalIdentity {
+        member: super::id(index),
+        cluster: super::CLUSTER,
+    });
+    storage.raft = Some(raft);
 }

@@ -4,7 +4,7 @@
 
 use model::{
     CertificateRole, CgroupDriver, Distribution, MemberObservation, Observation, Probe,
-    ProbeErrorKind,
+    ProbeErrorKind, ProcessObservation, ProcessState,
 };
 use planner::{Refusal, RefusalId, Remedy};
 
@@ -61,6 +61,7 @@ pub fn all(distribution: Option<Distribution>) -> Vec<(&'static str, Remedy)> {
     });
     let moved = with(|it| {
         set_addresses(it, 2, &["192.168.0.2"]);
+        super::nodes::set_sound_files(it, 2);
         fail_all_probes(member_mut(it, 2), ProbeErrorKind::NoRoute);
     });
     let full = with(|it| {
@@ -138,22 +139,36 @@ pub fn catalogue_remedies() -> Vec<(&'static str, Remedy)> {
         all.extend(texts.map(|text| {
             (
                 signature.id.as_str(),
-                Remedy::new(text, signature.command.clone()),
+                Remedy::manual(text, signature.command.clone()),
             )
         }));
     }
     all
 }
 
-/// Returns the commands that findings print to inspect, back up, start and unpause a member.
+/// Returns the commands that findings print to inspect, back up, start and unpause a member, or to end a paused one.
 pub fn process_commands(observation: &Observation, member: &MemberObservation) -> Vec<String> {
     let (run, process) = (Commands(observation), member.process.as_ref().unwrap());
-    let mut all = vec![run.log_command(process), run.inspect_command(process)];
+    let mut all = vec![
+        run.log_command(process).into(),
+        run.inspect_command(process).into(),
+    ];
     all.extend(run.backup_commands(member));
-    all.extend(run.start_command(process));
-    all.extend(run.unpause_command(process));
+    let paused = ProcessObservation {
+        state: ProcessState::Paused,
+        ..process.clone()
+    };
+    all.extend(
+        [process, &paused]
+            .into_iter()
+            .filter_map(|it| run.start_unit_command(it)),
+    );
     if process.kind == model::ProcessKind::DockerContainer {
         all.push(run.restart_always_command(process));
     }
+    all.extend(
+        run.stop_command(process)
+            .filter(|_| process.state == ProcessState::Paused),
+    );
     all
 }

@@ -18,6 +18,7 @@ mod missing;
 mod quorum;
 mod restored;
 mod revisions;
+mod start_safety;
 mod started_over;
 
 use std::cell::OnceCell;
@@ -33,6 +34,7 @@ use jiff::Timestamp;
 use log_reading::{LogReading, damages_data};
 pub use missing::MissingMember;
 pub use quorum::{has_quorum, majority_leader, tolerance};
+pub use start_safety::FileComparison;
 
 use crate::commands::Commands;
 use crate::report::{MemberHealth, QuorumFacts, Subject};
@@ -49,8 +51,8 @@ pub struct ClusterView<'a> {
     /// The members with their health, in an order that does not depend on the observation's.
     pub members: Vec<MemberView<'a>>,
     pub quorum: QuorumFacts,
-    /// Set by a caller that has read the members' files and found that they hold different data.
-    pub files_differ: bool,
+    /// Set by a caller that has read and compared the files of all members.
+    pub comparison: FileComparison,
 }
 
 #[derive(Clone, Debug)]
@@ -82,7 +84,7 @@ impl<'a> ClusterView<'a> {
             observation,
             members,
             quorum,
-            files_differ: false,
+            comparison: FileComparison::NotMade,
         };
         // The tolerance is the number of further failures that the cluster survives.
         if view.quorum.tolerance > 0 {

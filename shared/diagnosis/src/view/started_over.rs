@@ -32,8 +32,8 @@ impl ClusterView<'_> {
 
     /// Whether stopped members may be started. They may if the running members have a quorum, because a wiped
     /// member then cannot outvote them. A cluster that is too slow to serve reads still has its quorum.
-    /// `Self::unsafe_start` separately checks the stopped member's own files.
-    pub(crate) fn may_start_members(&self) -> bool {
+    /// `Self::start_safety` separately checks the stopped member's own files.
+    pub fn may_start_members(&self) -> bool {
         self.quorum_holds() || self.is_slow()
     }
 

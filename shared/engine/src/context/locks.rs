@@ -36,6 +36,11 @@ impl Context {
         self.is_locked
     }
 
+    /// Whether the run holds the key in etcd. It does not during an alarm.
+    pub fn has_etcd_lock(&self) -> bool {
+        self.lease.id.get().is_some()
+    }
+
     pub async fn lock(&mut self) -> Result<(), Failure> {
         if !self.is_locked {
             self.acquire_etcd_lock().await?;

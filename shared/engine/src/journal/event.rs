@@ -137,6 +137,7 @@ pub enum Outcome {
     Promoted,
     /// The leadership was moved.
     Moved,
+    Restarted,
     /// A step was refused, and the previous state was restored.
     Refused,
     /// The user asked for a rollback, and the previous state was restored.
@@ -161,6 +162,7 @@ impl std::fmt::Display for Outcome {
             Self::Raised => "raised",
             Self::Promoted => "promoted",
             Self::Moved => "moved",
+            Self::Restarted => "restarted",
             Self::Refused => "refused",
             Self::RolledBack => "rolled back",
             Self::ClosedIncomplete => "withdrawn",

@@ -5,9 +5,11 @@
 mod directory;
 mod event;
 mod history;
+mod unfinished;
 
 pub use directory::{
     JOURNAL_FILE, Journal, JournalError, is_in_use, load_definition, runs_directory,
 };
 pub use event::{Entry, Event, Outcome};
 pub use history::{Run, load_runs, parse};
+pub use unfinished::unfinished_runs;

@@ -330,7 +330,7 @@ signatures:
       bbolt could not map or extend its file because memory, address space or disk space ran
       out, or because fsync failed.
     remedy: >-
-      Free disk space and memory, check `dmesg` for I/O errors, then restart the member.
+      Free disk space and memory, and check `dmesg` for I/O errors.
     explained_by: [disk-full, disk-ro, oom]
     references:
       - "bbolt db.go"
@@ -358,7 +358,7 @@ signatures:
       bbolt could not begin or commit a transaction, and etcd exited. The usual cause is a full
       or failing disk.
     remedy: >-
-      Repair the disk or free space, then restart the member. If the database does not open
+      Repair the disk or free space. If the database does not open
       afterwards, replace the member.
     explained_by: [disk-full, disk-ro]
     references:

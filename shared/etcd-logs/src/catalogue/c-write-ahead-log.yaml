@@ -204,7 +204,7 @@ signatures:
       disk is full or read-only, it returned an I/O error, or its file system does not support the
       operation.
     remedy: >-
-      Check the disk for free space, I/O errors and permissions, then restart the member. If its
+      Check the disk for free space, I/O errors and permissions. If its
       data directory is missing, rename that back first, or else replace the member.
     explained_by: [disk-full, disk-ro, perm]
     references:

@@ -172,8 +172,7 @@ signatures:
       The file system (not the etcd quota) has no space left. etcd stops, or leaves its last
       record torn.
     remedy: >-
-      Free disk space, for example by removing old backups, logs or container images. Then
-      restart the member.
+      Free disk space, for example by removing old backups, logs or container images.
     references:
       - "etcd#8935"
       - "errno ENOSPC"

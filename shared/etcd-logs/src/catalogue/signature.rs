@@ -181,6 +181,11 @@ impl Signature {
         Some(command.replace("{address}", "ADDRESS"))
     }
 
+    /// Whether a replacement of the member fixes the problem.
+    pub fn needs_new_data(&self) -> bool {
+        self.command.as_deref() == Some("kubectl etcd-replace node {member}")
+    }
+
     /// Whether the signature concerns the database, a raft snapshot or the write-ahead log.
     pub fn is_about_files(&self) -> bool {
         matches!(self.group, 'A'..='C')

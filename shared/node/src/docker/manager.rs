@@ -250,6 +250,17 @@ impl MemberManager for DockerNode {
         }
     }
 
+    async fn restart(&self) -> Result<(), NodeError> {
+        let current = self.containers().await?.current;
+        let current = current.ok_or_else(|| self.unexpected("the container is gone"))?;
+        let id = current["Id"].as_str().unwrap_or_default();
+        self.invalidate_data_cache();
+        match current["State"]["Paused"].as_bool() {
+            Some(true) => Ok(self.engine.unpause_container(id).await?),
+            _ => Ok(self.engine.restart_container(id).await?),
+        }
+    }
+
     async fn plan_quota(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
         self.quota_plan(bytes).await
     }
@@ -361,8 +372,7 @@ impl DockerNode {
             }
         }
         if current["State"]["Paused"].as_bool() == Some(true) {
-            let path = format!("/containers/{}/unpause", docker_client::escape_segment(id));
-            self.engine.post(&path).await?;
+            self.engine.unpause_container(id).await?;
         }
         self.engine.stop_container(id, /* grace */ None).await?;
         self.engine

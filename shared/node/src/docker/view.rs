@@ -16,7 +16,7 @@ pub fn wording(container: &str) -> NodeWording {
         process: "container".to_owned(),
         recreate: None,
         change_image: format!("docker-inspect-run --recreate {container} --image IMAGE"),
-        unpause_command: format!("docker unpause {container}"),
+
         rejoin_advice: "`rke up` for RKE, the `recover-control-plane.yml` playbook for kubespray"
             .to_owned(),
         not_started_advice: String::new(),

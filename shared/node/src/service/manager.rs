@@ -168,6 +168,25 @@ impl MemberManager for ServiceManager {
         Ok(())
     }
 
+    async fn restart(&self) -> Result<(), NodeError> {
+        let (service, control) = (self.load().await?, &self.control);
+        self.check_hidden_settings(&service).await?;
+        let process = self.etcd_process(&service).await?;
+        if let Some(paused) = process.as_ref().filter(|it| it.is_suspended) {
+            let signal = format!("kill -CONT {}", paused.pid);
+            return control.run(&["sh", "-c", &signal]).await.map(drop);
+        }
+        if service.unit.get("ActiveState") == "active" && !self.runs_etcd_in_pod() {
+            return control.restart().await;
+        }
+        // A restart would wait for a unit that may never become ready, and would leave RKE2's pod running.
+        control.run(&control.stop_command()).await?;
+        if self.runs_etcd_in_pod() {
+            self.stop_pod(&service).await?;
+        }
+        control.start().await
+    }
+
     async fn plan_quota(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
         self.quota_plan(bytes).await
     }

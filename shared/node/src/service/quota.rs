@@ -44,7 +44,7 @@ impl ServiceManager {
     }
 
     /// Refuses if a restart would pick up settings from outside the unit's loaded files.
-    async fn check_hidden_settings(&self, service: &Service) -> Result<(), NodeError> {
+    pub(super) async fn check_hidden_settings(&self, service: &Service) -> Result<(), NodeError> {
         let machine = self.control.machine();
         if let Some(variable) = inherited_etcd_variable(machine).await {
             return Err(self.unchecked_settings_error(&variable.to_string()));

@@ -9,7 +9,7 @@ use base::shell::join;
 use cluster::access::{RunningServer, running_servers};
 use jiff::Timestamp;
 use machine::systemd::{RancherServer, UnitError};
-use model::{Distribution, Version};
+use model::Version;
 
 use super::rancher::permanent_config_note;
 use super::state::{Program, Service, ServiceManager};
@@ -196,10 +196,7 @@ impl ServiceManager {
         NodeWording {
             process: "service".to_owned(),
             change_image: format!("install that version for {unit}"),
-            unpause_command: match self.rancher {
-                Some(Distribution::Rke2) => "kill -CONT ETCD_PID".to_owned(),
-                _ => join(["systemctl", "kill", "--signal=CONT", unit]),
-            },
+
             rejoin_advice: "run the installer for that node again".to_owned(),
             certificates: "Issue a new certificate with the tool that installed etcd.".to_owned(),
             not_started_advice: format!(

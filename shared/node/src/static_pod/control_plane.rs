@@ -90,7 +90,7 @@ impl ControlPlane<'_> {
         confirmed
     }
 
-    async fn restart_kubelet(&self) {
+    pub(super) async fn restart_kubelet(&self) {
         // Unlike `restart`, this does not start a kubelet that an operator has stopped.
         let restart = self.machine.run(&["systemctl", "try-restart", "kubelet"]);
         let _ = tokio::time::timeout(RESTART_TIMEOUT, restart).await;

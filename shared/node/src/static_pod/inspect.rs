@@ -191,7 +191,6 @@ fn wording() -> NodeWording {
         process: "static pod".to_owned(),
         recreate: None,
         change_image: format!("edit `image` in {}", names::active_manifest_path(names::MANIFEST_FILE)),
-        unpause_command: "kill -CONT its process, or unpause its container, on the node".to_owned(),
         rejoin_advice: format!(
             "restore its manifest as {}, or run `kubeadm reset` and \
              `kubeadm join --control-plane`",

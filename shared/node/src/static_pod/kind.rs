@@ -103,6 +103,7 @@ fn open_on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
     let observer = Box::new(MachinePodObserver { machine, member });
     let mut opened = StaticPodNode::new(&name, runner, observer, request.aside_dir);
     opened.host_name = host_name;
+    opened.moved_manifests = installation.moved_manifests;
     Some(opened)
 }
 
@@ -133,9 +134,9 @@ fn nospace_refusal(request: &NodeRequest<'_>) -> Option<Refusal> {
     let refusal = Refusal::new(
         RefusalId::Nospace,
         "etcd rejects writes during a NOSPACE alarm, so no helper pod can be created",
-        "clear the alarm first, or work on the node itself with `--via local`",
+        "reach the node with `--ssh USER@ADDRESS`, or work on it with `--via local`",
     );
-    Some(refusal.with_commands([Commands(request.observation).defrag_command()]))
+    Some(refusal.with_commands([Commands(request.observation).health_over_ssh()]))
 }
 
 /// Returns the status of a Ready node. It waits briefly for a kubelet that has just started, but not for

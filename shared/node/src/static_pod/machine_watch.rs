@@ -160,6 +160,10 @@ impl PodObserver for MachinePodObserver {
         self.control_plane(servers).readiness(address, goal).await
     }
 
+    async fn announce_manifest(&self, servers: &ApiServers) {
+        self.control_plane(servers).restart_kubelet().await;
+    }
+
     async fn end_back_off(&self, servers: &ApiServers) {
         self.control_plane(servers).end_back_off().await;
     }

@@ -83,6 +83,7 @@ impl MemberManager for StaticPodNode {
         }
         // The kubelet creates a missing data directory only for a pod that it runs.
         if matches!(access, DataAccess::Lock) && manifests.active.is_empty() {
+            self.adopt_moved_manifest(&manifests).await?;
             data::create_data_dir(&*self.runner, &paths).await?;
         }
         self.invalidate_data_cache();
@@ -223,6 +224,29 @@ impl MemberManager for StaticPodNode {
         let to = names::active_manifest_path(&saved.name);
         self.move_manifest(&names::stopped_manifest_path(), &to)
             .await
+    }
+
+    async fn restart(&self) -> Result<(), NodeError> {
+        let manifests = self.manifests().await?;
+        self.adopt_moved_manifest(&manifests).await?;
+        if manifests.staged.is_some() {
+            return Err(self.unexpected("an unfinished replacement has prepared another manifest"));
+        }
+        if !manifests.active.is_empty() {
+            self.stop().await?;
+        }
+        let name = manifests.file_name().to_owned();
+        self.start(&MemberDefinition {
+            name,
+            ..MemberDefinition::default()
+        })
+        .await?;
+        if manifests.active.is_empty() {
+            self.observer
+                .announce_manifest(&manifests.api_servers)
+                .await;
+        }
+        Ok(())
     }
 
     async fn plan_quota(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {

@@ -25,6 +25,8 @@ pub struct Manifests {
     pub active: Vec<(String, Manifest)>,
     /// The manifest that was moved out to stop the member.
     pub stopped: Option<Manifest>,
+    /// The operator's file from which `stopped` was read, until it is copied to its usual place.
+    pub moved_from: Option<String>,
     /// The new manifest, before it is moved to the kubelet's directory.
     pub staged: Option<Manifest>,
     /// The paths of the backups, oldest first.
@@ -127,7 +129,7 @@ fn name_in_manifest_dir(path: &str) -> Option<&str> {
 }
 
 /// Returns the path and text of each file that still exists.
-async fn read_files(
+pub(super) async fn read_files(
     runner: &dyn HelperRunner,
     paths: &[String],
 ) -> Result<Vec<(String, String)>, NodeError> {

@@ -10,6 +10,7 @@ mod manager;
 mod manifest;
 mod manifest_edit;
 mod manifest_files;
+mod moved;
 mod names;
 mod node;
 mod own_api_server;

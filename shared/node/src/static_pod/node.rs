@@ -25,6 +25,7 @@ pub struct StaticPodNode {
     pub(super) observer: Box<dyn PodObserver>,
     /// `--aside-dir`, the directory that receives the old data.
     aside_dir: Option<String>,
+    pub(super) moved_manifests: Vec<model::MovedManifest>,
     pub(super) cache: RefCell<Cache>,
 }
 
@@ -54,6 +55,7 @@ impl StaticPodNode {
             runner: runner.into(),
             observer,
             aside_dir: aside_dir.map(str::to_owned),
+            moved_manifests: Vec::new(),
             cache: RefCell::default(),
         }
     }
@@ -77,7 +79,8 @@ impl StaticPodNode {
 
     /// Reads the manifests anew. The first call also fills [`Cache::restarts_kubelet`].
     pub(super) async fn manifests(&self) -> Result<Manifests, NodeError> {
-        let manifests = manifest_files::read(self.runner.as_ref()).await?;
+        let mut manifests = manifest_files::read(self.runner.as_ref()).await?;
+        self.read_moved_manifest(&mut manifests).await?;
         if self.cache.borrow().restarts_kubelet.is_none() {
             let restarts = self.observer.restarts_kubelet(&manifests.api_servers).await;
             self.cache.borrow_mut().restarts_kubelet = Some(restarts);

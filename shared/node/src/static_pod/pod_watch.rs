@@ -65,6 +65,9 @@ pub trait PodObserver {
     async fn version_lines(&self) -> Vec<String> {
         Vec::new()
     }
+
+    /// Makes the kubelet act on a manifest that was put back. Without an API server, it can take minutes.
+    async fn announce_manifest(&self, _: &ApiServers) {}
 }
 
 /// Observes the static pod through its mirror pod, the read-only copy that the kubelet creates in the API.

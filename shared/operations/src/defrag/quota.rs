@@ -9,9 +9,7 @@ use base::error::ShownError;
 use engine::journal::Outcome;
 use engine::{Failure, Step, StepId, StepText, refuse};
 use model::MemberId;
-use node::WaitFor;
 use node::quota::Direction;
-use node::view::{NodeView, RuntimeState};
 use planner::RefusalId;
 
 use super::Defrag;
@@ -19,12 +17,11 @@ use super::quota_record::{Change, Voter};
 use super::report::format_size;
 use super::steps::MoveLeaderAway;
 use crate::nodes::ReachedNode;
+use crate::restart::{CrashWatch, wait_for_api_server};
 use crate::steps::{ClusterOperation as _, MoveLeader};
 
 /// A kubelet reads its manifests at least every 20 s.
 const KUBELET_DELAY: Duration = Duration::from_secs(25);
-/// While a restarted member is not healthy yet, its node is checked for a crash at this interval.
-const CRASH_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// How long after the edit of its settings a member may still report its previous quota.
 const RESTART_DEADLINE: Duration = Duration::from_secs(150);
 
@@ -210,19 +207,7 @@ impl Defrag {
         };
         self.wait_for_quota(node, &change.member, bytes, min_wait)
             .await?;
-        let _progress = self
-            .context
-            .progress("waiting for the node's API server", None);
-        let goal = match self.view().has_nospace_alarm() {
-            true => WaitFor::ApiServer,
-            false => WaitFor::Node,
-        };
-        // Without this wait, the next restart could take down the last API server that works.
-        if let Some(Err(warning)) = node.manager.wait_ready(goal, &self.context.stop).await {
-            self.context.check_stop()?;
-            self.context.warn(&warning);
-        }
-        Ok(())
+        wait_for_api_server(&self.context, &self.view(), node).await
     }
 
     /// Waits for at least `min_wait`, and until the voter is healthy with a quota of `bytes`.
@@ -233,7 +218,7 @@ impl Defrag {
         bytes: u64,
         min_wait: Duration,
     ) -> Result<(), Failure> {
-        let (began, mut node_checked_at) = (Instant::now(), Instant::now());
+        let (began, mut crashes) = (Instant::now(), CrashWatch::new());
         let cause = loop {
             self.observe(/* with_hashes */ false).await?;
             self.check_voters_remain()?;
@@ -245,12 +230,9 @@ impl Defrag {
                 _ if began.elapsed() > self.context.options.wait_timeout() + min_wait => {
                     break "the time of `--wait` has passed".to_owned();
                 }
-                None if node_checked_at.elapsed() > CRASH_CHECK_INTERVAL => {
-                    node_checked_at = Instant::now();
-                    if let Ok(node_view) = node.manager.observe().await
-                        && has_failed_to_start(&node_view)
-                    {
-                        break node_view.exit_log_line.unwrap_or(node_view.runtime_text);
+                None => {
+                    if let Some(cause) = crashes.check(node).await {
+                        break cause;
                     }
                 }
                 _ => {}
@@ -280,9 +262,4 @@ impl Defrag {
         self.quota.save(&self.context)?;
         self.context.renew_lock().await
     }
-}
-
-fn has_failed_to_start(view: &NodeView) -> bool {
-    view.runtime == RuntimeState::CrashLooping
-        || (view.runtime == RuntimeState::Stopped && !view.restarts_by_itself)
 }

@@ -13,9 +13,8 @@ use planner::{Refusal, RefusalId};
 
 use super::Defrag;
 use super::quota_record::{Change, Voter};
-use crate::abandon::lock_file_refusal;
-use crate::member::refusals::certificate::validity_problem;
 use crate::nodes::{self, ReachedNode};
+use crate::restart;
 
 /// An obstacle is something on a node that blocks a replacement. The two in this list only prevent
 /// moving the data. A quota change moves no data, so it ignores them.
@@ -81,30 +80,46 @@ impl Defrag {
         voter: &Voter,
         node: &ReachedNode,
     ) -> Result<NodeView, Failure> {
-        node.manager.clear_cache();
-        let node_view = node.manager.observe().await?;
-        // An operation, such as a replacement, has a lock file in the data directory.
-        if let Some(holder) = &node_view.lock {
-            return refuse(lock_file_refusal(holder, &node_view, &self.context.options));
-        }
-        let cluster = self.context.run().cluster;
-        let has_own_data = node_view.data.identity.is_some_and(|identity| {
-            identity.member == voter.id && identity.cluster.to_string() == cluster
-        });
-        let hazard = if node_view.settings.is_true("force-new-cluster") {
-            "it has `force-new-cluster`, so it would remove all other members".to_owned()
-        } else if node_view.data.in_container_layer {
-            "its data is not on a volume, so a new container would not have it".to_owned()
-        } else if has_own_data {
-            return Ok(node_view);
-        } else if let Some(obstacle) = node_view.obstacles.first() {
-            // The member's own data was not found, and an obstacle may explain why.
-            describe_obstacle(obstacle)
-        } else {
-            let data_dir = &node_view.data.data_dir;
-            format!("its write-ahead log was not found in \"{data_dir}\"")
+        let mut observation = match self
+            .view()
+            .member(voter.id)
+            .is_some_and(|it| it.health.is_healthy())
+        {
+            true => self.observation.clone(),
+            false => self.context.cluster.observe_without_hashes().await?,
         };
-        self.refuse_unsafe_restart(voter, &hazard)
+        // The edit of the quota is such a setting, and the member manager rejects all others.
+        for host in observation
+            .members
+            .iter_mut()
+            .filter_map(|it| it.process.as_mut()?.host.as_mut())
+        {
+            host.unchecked_settings = None;
+        }
+        let checked =
+            restart::check_start(&self.context, observation, &voter.target, node, &mut None).await;
+        let node_view = checked.map_err(Self::to_quota_refusal)?;
+        let hazard = if node_view.settings.is_true("force-new-cluster") {
+            "it has `force-new-cluster`, so it would remove all other members"
+        } else if node_view.data.in_container_layer {
+            "its data is not on a volume, so a new container would not have it"
+        } else {
+            return Ok(node_view);
+        };
+        self.refuse_unsafe_restart(voter, hazard)
+    }
+
+    /// Scripts know an unsafe restart of this operation as `cannot-raise-quota`.
+    fn to_quota_refusal(mut failure: Failure) -> Failure {
+        if let Failure::Refused(refusals) = &mut failure {
+            for refusal in refusals
+                .iter_mut()
+                .filter(|it| it.id == RefusalId::StartUnsafe)
+            {
+                refusal.id = RefusalId::CannotRaiseQuota;
+            }
+        }
+        failure
     }
 
     fn refuse_unsafe_restart<T>(&self, voter: &Voter, why: &str) -> Result<T, Failure> {
@@ -120,33 +135,9 @@ impl Defrag {
         node: &ReachedNode,
     ) -> Result<NodeView, Failure> {
         let (node_view, view) = (self.check_safe_to_start(voter, node).await?, self.view());
-        // A member with an expired certificate keeps its connections, but cannot reconnect after a restart.
-        let mut certificates = node_view.data.certificates.iter();
-        let fault = certificates.find_map(|c| validity_problem(c, &voter.target, view.now()));
-        if let Some(fault) = fault {
-            return self.refuse_unsafe_restart(voter, &fault);
-        }
-        if let Some(running) = view.member(voter.id).and_then(|m| m.observed.version())
-            && let Some(installed) = node_view.etcd_version
-            && running.minor_pair() != installed.minor_pair()
-        {
-            let why = format!("it runs etcd {running}, but would start with {installed}");
-            return self.refuse_unsafe_restart(voter, &why);
-        }
-
-        // Check that etcd holds the file lock of this database. Matching ids do not prove that etcd uses it,
-        // because it may be a restored copy. This check comes before the obstacles, because some of them
-        // advise a manual restart.
-        if node.manager.is_database_unused().await? {
-            let sentence = format!(
-                "{} cannot be restarted safely: it is not using the database in \"{}\"",
-                voter.target.name, node_view.data.data_dir
-            );
-            let remedy = "Do not restart it. If its data was deleted or moved while it was running, \
-                          save a snapshot, and replace the member with `--even-if-healthy`.";
-            let refusal = Refusal::new(RefusalId::CannotRaiseQuota, sentence, remedy);
-            return self.refuse_with_health_command(refusal);
-        }
+        // This comes before the obstacles, because some of them advise a manual restart.
+        let checked = restart::check_return(&view, &voter.target, node, &node_view).await;
+        checked.map_err(Self::to_quota_refusal)?;
         let mut obstacles = Vec::from_iter(&node_view.obstacles);
         obstacles.retain(|obstacle| !DATA_MOVE_OBSTACLES.contains(&obstacle.refusal));
         // Prefer an obstacle that also rules out a manual restart.

@@ -269,7 +269,13 @@ impl Defrag {
             format!("{text}{}", String::from_iter(lines))
         };
         let next = view.after_raising_quota(self.contents.as_ref());
-        report.next = vec![persistence_advice, paragraph(&next.text, &next.commands)];
+        report.next = vec![
+            persistence_advice,
+            paragraph(
+                &next.text,
+                &Vec::from_iter(next.commands.into_iter().map(String::from)),
+            ),
+        ];
         if !cleanups.is_empty() {
             report.next.push(paragraph(
                 "The old containers are stopped. Do not start them. To remove them:",

@@ -83,7 +83,7 @@ impl TargetState {
         let has_unexplained_crashes =
             self.process_state() == ProcessState::CrashLooping && !is_damaged;
         let cannot_start = member.is_some_and(|member| would_fail(&view, member).is_some());
-        let must_not_start = member.is_some_and(|member| view.start_precaution(member).is_some());
+        let must_not_start = member.is_some_and(|member| view.must_stay_stopped(member));
         let is_silent = view.responder(&self.target) == Responder::Nobody;
         let is_kept_down = is_silent && (has_unexplained_crashes || cannot_start || must_not_start);
         self.data_matches_entry() && (is_stopped || is_kept_down || may_have_run_alone)

@@ -251,7 +251,7 @@ impl Recovery {
             flags.auth_was_off = false;
             flags.accept_data_loss = false;
         });
-        refusal.commands.insert(0, command);
+        refusal.commands.insert(0, command.into());
     }
 
     /// Checks a backup's file. A backup on a node is downloaded, and is left unpacked at `copy`.

@@ -7,7 +7,7 @@
 use base::human::human_bytes;
 use base::shell::quote;
 use diagnosis::blockers::would_fail;
-use diagnosis::view::ClusterView;
+use diagnosis::view::{ClusterView, FileComparison};
 use engine::{Failure, refuse};
 use model::Version;
 use planner::{Refusal, RefusalId};
@@ -71,7 +71,9 @@ impl Recovery {
     /// Refuses if a member fails because of its node or settings, which a recovery does not change.
     pub(crate) fn check_members_can_start(&self, evidence: &Evidence) -> Result<(), Failure> {
         let mut view = ClusterView::new(&self.observation);
-        view.files_differ = evidence.is_split();
+        if evidence.is_split() {
+            view.comparison = FileComparison::Differ;
+        }
         let mut refusals = Vec::new();
         for member in self.members.iter().filter(|member| rejoins(member)) {
             let mut obstacles = member.node.iter().flat_map(|node| &node.view.obstacles);
@@ -121,7 +123,7 @@ impl Recovery {
             && let Some(refusal) = refusals.iter_mut().find(is_about_systemd)
         {
             let override_command = self.rerun_command("recover --even-if-held", |_| {});
-            refusal.commands.push(override_command);
+            refusal.commands.push(override_command.into());
         }
         Failure::check_refusals(refusals)
     }

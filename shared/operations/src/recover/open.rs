@@ -5,9 +5,12 @@
 use base::error::ShownError;
 use cluster::access::Settings;
 use cluster::access::args::DockerHostArg;
+use diagnosis::view::FileComparison;
 use engine::journal::Run;
-use engine::{Context, Environment, Kind, StepId};
+use engine::{Context, Environment, Failure, Kind, StepId};
 use futures_util::future::join_all;
+use planner::RefusalId;
+use recovery::{Loss, Presence, Role};
 
 use super::Recovery;
 use super::member::Member;
@@ -15,6 +18,7 @@ use super::plan::Plan;
 use super::programs::Programs;
 use super::record::{Choices, MemberRecord, Record};
 use crate::member_files::files::CopyDirectory;
+use crate::restart::Comparison;
 
 impl Recovery {
     /// Plans a new recovery from the members' files, with any reasons to refuse. Changes nothing.
@@ -56,6 +60,57 @@ impl Recovery {
         recovery.check_destroyed(decisions.destroyed)?;
         recovery.check_not_superseded()?;
         Ok(recovery)
+    }
+
+    /// Reads every member's files for another operation, which wants to start members without a quorum.
+    pub(crate) async fn compare_files(outer: &Context) -> Result<Comparison, Failure> {
+        let run = Run::new(Kind::Recover, "comparison");
+        let record = Record {
+            stamp: run.stamp.clone(),
+            ..Record::default()
+        };
+        let context = Context::new(
+            outer.cluster.clone_without_discovery(),
+            outer.options.clone(),
+            outer.printer,
+            run,
+        );
+        let mut recovery = Self::observe(context, record).await?;
+        recovery.read_members().await?;
+        recovery.check_locks()?;
+        let evidence = recovery.evidence()?;
+        let blocker = evidence.blocker(/* accepts_data_loss */ false);
+        let members = recovery.members.iter().zip(&evidence.candidates);
+        let intact = members.filter(|(_, it)| it.is_intact && it.role == Role::Voter);
+        let running = intact
+            .clone()
+            .filter(|(_, it)| it.presence == Presence::Running);
+        Ok(Comparison {
+            missing_votes: evidence.quorum().saturating_sub(running.count()),
+            files: match blocker.map(|it| it.id) {
+                Some(RefusalId::MembersIntact) => {
+                    FileComparison::Intact(intact.map(|(it, _)| it.record.target.clone()).collect())
+                }
+                _ if evidence.is_split() => FileComparison::Differ,
+                _ => FileComparison::NotMade,
+            },
+        })
+    }
+
+    /// Says why the planned recovery needs a decision of the operator, if it does.
+    pub(crate) fn reason_to_ask(&self) -> Option<&'static str> {
+        if self.plan.loss != Some(Loss::None) {
+            return Some(
+                "The cluster must be recovered, and a loss of writes cannot be ruled out.",
+            );
+        }
+        let leaves_one_out = self
+            .members
+            .iter()
+            .any(|it| it.node.is_none() && it.record.role == Role::Voter);
+        leaves_one_out.then_some(
+            "The cluster must be recovered, which leaves out a member whose node was not reached.",
+        )
     }
 
     async fn observe(context: Context, record: Record) -> Result<Self, ShownError> {

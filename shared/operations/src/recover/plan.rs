@@ -7,16 +7,15 @@
 
 use base::error::ShownError;
 use diagnosis::blockers::CLUSTER_API_DIRECTORY;
-use diagnosis::procedures::static_pod::{
-    moved_manifest_hint, start_command, static_pod_start_command,
-};
+use diagnosis::procedures::static_pod::moved_manifest_hint;
+use diagnosis::rules::Commands;
 use engine::{Failure, refuse};
 use etcd_files::DatabaseSummary;
-use model::{ClusterId, Distribution, ProcessState, Version};
-use planner::{Refusal, RefusalId};
+use model::{ClusterId, Distribution, Version};
+use planner::{Command, Operation, Refusal, RefusalId};
 use recovery::{BaseData, Candidate, Evidence, Loss, Presence, Role, Source};
 
-use super::member::{Member, Node};
+use super::member::Member;
 use super::programs::{Programs, ReplayRequirements};
 use super::record::Salvaged;
 use super::{Recovery, distributions};
@@ -142,23 +141,20 @@ impl Recovery {
         };
         let members = self.members.iter().zip(&evidence.candidates);
         let stopped = members.filter(|(_, m)| m.is_intact && m.presence == Presence::Down);
-        refuse(refusal.with_commands(stopped.filter_map(|(member, _)| self.start_command(member))))
-    }
-
-    fn start_command(&self, member: &Member) -> Option<String> {
-        let process = member.process.as_ref();
-        if self.is_kubeadm()
-            && process.is_none_or(|it| it.is_kubelet_managed() && it.state != ProcessState::Paused)
-        {
-            let Node { address, view, .. } = member.node.as_ref()?;
-            return static_pod_start_command(
-                &self.observation,
-                address,
-                &view.settings,
-                view.restarts_by_itself,
-            );
-        }
-        start_command(&self.observation, process?)
+        let (managed, others): (Vec<_>, Vec<_>) = stopped
+            .map(|(it, _)| it)
+            .partition(|it| it.node.is_some() || it.server.is_some());
+        let members = Vec::from_iter(managed.iter().map(|it| it.name().to_owned()));
+        let restart = (!members.is_empty()).then(|| {
+            Command::run(
+                Operation::Restart { members },
+                &self.context.options.access_flags,
+            )
+        });
+        let starts = others
+            .iter()
+            .filter_map(|it| Commands(&self.observation).start_unit_command(it.process.as_ref()?));
+        refuse(refusal.with_commands(starts).with_commands(restart))
     }
 
     fn is_kubeadm(&self) -> bool {

@@ -7,6 +7,7 @@ use base::error::ShownError;
 use diagnosis::blockers::Candidate;
 use diagnosis::view::ClusterView;
 use engine::{Failure, Options, Step, StepId, StepText};
+use model::AlarmKind;
 use planner::RefusalId;
 
 use super::{Replacement, api_server};
@@ -52,6 +53,18 @@ impl Step<Replacement> for Verify {
         }
         // A rejoin is part of a recovery, which itself waits for all nodes to become ready.
         if replacement.is_rejoin {
+            return Ok(());
+        }
+        if replacement.state.view().has_nospace_alarm() {
+            // No node can report that it is ready during the alarm. The wait also ends the API server's back-off.
+            let _ = replacement
+                .node
+                .wait_ready(node::WaitFor::ApiServer, &context.stop)
+                .await;
+            let defrag = context.options.command("defrag");
+            context.warn(&format!(
+                "etcd still rejects writes because of a NOSPACE alarm. To clear it:\n  {defrag}"
+            ));
             return Ok(());
         }
         let _progress = context.progress("waiting for the node and its API server", None);
@@ -143,7 +156,12 @@ fn alarm_error(view: &ClusterView<'_>, options: &Options) -> Option<ShownError> 
     if responding.all(|m| m.observed.alarms.value().is_none()) {
         return Some(ShownError::failed("no member reports its alarms"));
     }
-    let kind = view.alarms().first()?.kind;
+    // `defrag` clears a NOSPACE alarm, and needs this member for that.
+    let kind = view
+        .alarms()
+        .iter()
+        .find(|it| it.kind != AlarmKind::NoSpace)?
+        .kind;
     let error = ShownError::failed(format!("etcd rejects writes because of a {kind} alarm"));
     Some(error.with_hint(format!(
         "Resolve it as the health report describes, then resume:\n  {}",

@@ -17,7 +17,10 @@ use cluster::access::{self, Access, Settings, SourceResult};
 use engine::journal::JOURNAL_FILE;
 use engine::{Backend, Environment, Options};
 use etcd_api::Endpoint;
-use model::{AccessReport, ProcessObservation, ProcessState, Via};
+use model::{
+    AccessReport, HostFacts, LogContent, ProcessObservation, ProcessState, StorageFacts,
+    StoredRaftState, Via,
+};
 use node::{MemberManager, NodeRequest, OpenOutcome};
 use tokio::sync::Notify;
 
@@ -134,6 +137,26 @@ impl Simulator {
     }
 }
 
+/// What a check reads in the files of a stopped member. The simulated log has no entries to derive it from.
+fn stored_files(node: &super::world::Node) -> HostFacts {
+    let raft = StoredRaftState {
+        log: LogContent::Used,
+        removed_members: node.removed_members.clone(),
+        is_database_read: true,
+        is_in_leader_log: Some(true),
+        ..StoredRaftState::default()
+    };
+    let storage = node.identity().map(|it| StorageFacts {
+        identity: Some(it),
+        raft: Some(raft),
+        ..StorageFacts::default()
+    });
+    HostFacts {
+        storage,
+        ..HostFacts::default()
+    }
+}
+
 fn journal_bytes(path: &Path) -> u64 {
     let children = std::fs::read_dir(path).into_iter().flatten().flatten();
     let bytes = children.map(|child| match child.file_name() == JOURNAL_FILE {
@@ -162,6 +185,7 @@ impl Backend for Simulator {
                     (None, true) => ProcessState::Restarting,
                     (None, false) => ProcessState::Exited,
                 },
+                host: (!node.is_started).then(|| stored_files(node)),
                 ..diagnosis::testing::process(node.number)
             };
             sender.send(SourceResult::Found(process)).unwrap();

@@ -72,6 +72,10 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
             });
             vec![(world, 3), (full, 3), at_quota(3, true), at_quota(1, false)]
         }
+        Kind::Restart => {
+            world.nodes[2].is_started = false;
+            vec![(world, 3)]
+        }
         Kind::MoveLeader => vec![(world, 3)],
         Kind::Promote => {
             world.member_list[2].is_learner = true;
@@ -109,6 +113,11 @@ pub async fn start<D: Driver>(
         Kind::MoveLeader => {
             driver
                 .drive(LeadershipTransfer::open(environment, None))
+                .await
+        }
+        Kind::Restart => {
+            driver
+                .drive(crate::restart::Restart::open(environment, &[]))
                 .await
         }
         Kind::Promote => match Repair::open(environment, "n3").await? {

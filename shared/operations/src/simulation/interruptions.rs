@@ -192,6 +192,10 @@ impl Trial {
                     assert!(has_same_members, "the member list was not restored");
                 }
             }
+            // Closing a restart starts nothing, and at most one member is down at a time.
+            Outcome::ClosedIncomplete if self.kind == Kind::Restart => {
+                assert!(world.serving_voters().len() >= self.voters - 1)
+            }
             Outcome::ClosedIncomplete => {
                 assert_eq!(world.member_list.len(), world.serving_voters().len())
             }
@@ -340,4 +344,31 @@ fn a_rollback_without_a_quorum_starts_the_member_on_a_full_disk() {
         scope.spawn(|| check(Kind::Replace, false));
         scope.spawn(|| check(Kind::Remove, true));
     });
+}
+
+#[test]
+fn a_resumed_change_of_the_quota_does_not_start_a_member_that_was_forced_meanwhile() {
+    let incident = &incidents(Kind::Defrag)[2];
+    let (trial, position) = (0..)
+        .find_map(|point| {
+            let trial = Trial::new(Kind::Defrag, incident);
+            assert!(trial.start(Some((Interruption::Kill, point))).is_none());
+            let stopped = trial
+                .simulator
+                .world()
+                .nodes
+                .iter()
+                .position(|it| !it.is_started)?;
+            Some((trial, stopped))
+        })
+        .unwrap();
+    let mut peers = Vec::from_iter(incident.0.member_list.iter().map(|it| it.id));
+    peers.remove(position);
+    trial.simulator.world().nodes[position].removed_members = peers;
+
+    for continuation in [Continuation::Resume, ROLL_BACK] {
+        let error = trial.reopen(continuation).unwrap_err().into_error();
+        assert!(error.message().contains("records the removal"), "{error:?}");
+        assert!(!trial.simulator.world().nodes[position].is_started);
+    }
 }

@@ -183,6 +183,15 @@ impl MemberManager for SimulatedNode {
         self.start_with_definition(saved).await
     }
 
+    async fn restart(&self) -> Result<(), NodeError> {
+        self.change::<_, NodeError>(|node| node.is_started = false)
+            .await?;
+        self.simulator
+            .change(|world| world.boot(self.position))
+            .await;
+        Ok(())
+    }
+
     async fn plan_quota(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
         let edit = FileEdit {
             path: "/quota".to_owned(),

@@ -45,6 +45,8 @@ pub struct Node {
     pub files: BTreeMap<String, Vec<u8>>,
     /// The member whose data makes etcd crash on this node.
     pub corrupt_member: Option<MemberId>,
+    /// The members whose removal its files record.
+    pub removed_members: Vec<MemberId>,
     pub is_gone: bool,
     pub is_fragmented: bool,
     pub is_disk_full: bool,

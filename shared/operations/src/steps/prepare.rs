@@ -81,7 +81,8 @@ impl<O: ClusterOperation> Step<O> for Lock {
     }
 
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
-        operation.context_mut().lock().await
+        operation.context_mut().lock().await?;
+        crate::nodes::check_other_locks(operation.context(), &operation.candidate()).await
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use super::parse::{commands_in_text, invocations};
 use super::table::{Basis, NOT_ADVICE, TABLE};
+use crate::Command;
 
 const NOT_RUN: &str = "We have not run";
 
@@ -36,16 +37,19 @@ pub(super) fn find_row(words: &[String]) -> Option<(&'static str, Basis)> {
 /// Returns the words of each program invocation in a remedy's text and commands.
 pub(super) fn advised_invocations<'a>(
     text: &'a str,
-    commands: impl IntoIterator<Item = &'a String>,
+    commands: impl IntoIterator<Item = &'a Command>,
 ) -> impl Iterator<Item = Vec<String>> {
     let quoted = commands_in_text(text).filter(|it| !NOT_ADVICE.contains(it));
     quoted
-        .chain(commands.into_iter().map(String::as_str))
+        .chain(commands.into_iter().map(Command::as_str))
         .flat_map(invocations)
 }
 
 /// Returns the line about the commands that no test runs, unless `text` already has one.
-pub fn caveat<'a>(text: &'a str, commands: impl IntoIterator<Item = &'a String>) -> Option<String> {
+pub fn caveat<'a>(
+    text: &'a str,
+    commands: impl IntoIterator<Item = &'a Command>,
+) -> Option<String> {
     let mut names = Vec::new();
     for (pattern, basis) in advised_invocations(text, commands).filter_map(|words| find_row(&words))
     {
@@ -59,7 +63,11 @@ pub fn caveat<'a>(text: &'a str, commands: impl IntoIterator<Item = &'a String>)
 
 /// Returns the commands that the table attributes to the test `function`, but that are not in `ran`.
 pub fn claimed_but_not_run(function: &str, ran: &[String]) -> Vec<&'static str> {
-    let ran = Vec::from_iter(advised_invocations("", ran).filter_map(|words| find_row(&words)));
+    let ran = Vec::from_iter(
+        ran.iter()
+            .flat_map(|it| invocations(it))
+            .filter_map(|words| find_row(&words)),
+    );
     let claimed =
         rows().filter(|(_, basis)| matches!(basis, Basis::Test(_, name) if *name == function));
     claimed
@@ -71,7 +79,7 @@ pub fn claimed_but_not_run(function: &str, ran: &[String]) -> Vec<&'static str> 
 /// Returns the advised commands of other programs that have no row.
 pub fn commands_without_evidence<'a>(
     text: &'a str,
-    commands: impl IntoIterator<Item = &'a String>,
+    commands: impl IntoIterator<Item = &'a Command>,
 ) -> BTreeSet<String> {
     let lines = advised_invocations(text, commands)
         .filter(|words| find_row(words).is_none())
@@ -84,4 +92,9 @@ pub fn commands_without_evidence<'a>(
     lines
         .filter(|line| !ours.iter().any(|it| line.starts_with(it)))
         .collect()
+}
+
+/// Whether any of the commands runs `program`.
+pub fn invokes<'a>(commands: impl IntoIterator<Item = &'a Command>, program: &str) -> bool {
+    advised_invocations("", commands).any(|words| words.first().is_some_and(|it| it == program))
 }

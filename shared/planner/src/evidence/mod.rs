@@ -10,5 +10,5 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use lookup::{caveat, claimed_but_not_run, commands_without_evidence};
+pub use lookup::{caveat, claimed_but_not_run, commands_without_evidence, invokes};
 pub use parse::commands_in_text;

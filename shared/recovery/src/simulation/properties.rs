@@ -297,7 +297,7 @@ fn a_choice_that_loses_no_write_keeps_those_of_every_other_choice() {
         let offered = choices(&outcomes, name_as_command);
         let kept = Vec::from_iter(offered.iter().map(|choice| {
             let mut members = outcomes[0].candidates.iter();
-            let member = members.position(|it| it.name == choice.commands[0]);
+            let member = members.position(|it| choice.commands[0] == it.name);
             incident.restored_writes(outcomes[member.unwrap()].source().unwrap())
         }));
         for (choice, own) in offered.iter().zip(&kept) {

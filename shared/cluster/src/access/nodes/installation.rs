@@ -6,7 +6,7 @@ use base::error::ShownError;
 use etcd_api::Endpoint;
 use etcd_api::config::endpoints_from_config;
 use machine::Machine;
-use model::{Distribution, EtcdConfig};
+use model::{Distribution, EtcdConfig, MovedManifest};
 use net::{Pem, TlsError, TlsMaterial};
 
 /// How etcd is set up on one machine.
@@ -21,6 +21,8 @@ pub struct Installation {
     /// The files from which that unit takes etcd's settings.
     pub(crate) unit_files: Vec<String>,
     pub config: EtcdConfig,
+    /// The manifests that were found elsewhere, if the kubelet has none. `file` is then the first of them.
+    pub moved_manifests: Vec<MovedManifest>,
     /// The paths of the CA, certificate and key for a client, if it uses TLS.
     pub(crate) certificates: Option<[String; 3]>,
 }
@@ -54,7 +56,7 @@ impl Installation {
     /// Returns the static pod directory, if the manifest is in it.
     pub(crate) fn manifest_directory(&self) -> Option<&str> {
         let (directory, _) = self.file.rsplit_once('/')?;
-        directory.ends_with("/manifests").then_some(directory)
+        (directory.ends_with("/manifests") && self.moved_manifests.is_empty()).then_some(directory)
     }
 
     /// Returns the configured client endpoints, or else the machine's loopback address.

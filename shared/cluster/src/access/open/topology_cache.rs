@@ -245,6 +245,7 @@ mod tests {
             }],
             hash_revision: None,
             contents: None,
+            unfinished_runs: Vec::new(),
             kubernetes: None,
             manifest_folders: Vec::new(),
         }

@@ -223,7 +223,7 @@ fn shared_failure(view: &ClusterView<'_>, kind: ProbeErrorKind, rule: &Rule) -> 
     if rule.id == CLIENT_CERT.id && view.observation.access.via == Via::Api {
         finding.remedy.text +=
             &format!(" Alternatively, use the nodes' own certificates over ssh. {SSH_USER_HINT}");
-        finding = finding.with_command(view.commands().over_ssh("kubectl etcd-health"));
+        finding = finding.with_command(view.commands().health_over_ssh());
     }
     Some(finding)
 }

@@ -3,6 +3,7 @@
 //! Rules for members whose address has changed, or that were restored as separate clusters.
 
 use model::url::is_loopback;
+use planner::Need;
 
 use crate::report::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
@@ -51,8 +52,11 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     if moves.is_empty() {
         return;
     }
-    let remedy = view.address_change_remedy(&moves);
+    let remedy = view
+        .address_change_remedy(&moves)
+        .with_effects(view.cure_effects(moves.iter().map(|(it, _)| *it)));
     findings.extend(moves.iter().map(|(member, moved)| Finding {
+        need: Need::Procedure,
         remedy: remedy.clone(),
         ..moved_finding(member, moved)
     }));

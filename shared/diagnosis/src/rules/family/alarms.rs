@@ -86,34 +86,27 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 }
 
 fn nospace_finding(view: &ClusterView<'_>, subject: Subject) -> Finding {
-    let finding = NOSPACE.finding(subject, "its database reached the quota");
-    match view.defrag_blockers().into_iter().next() {
+    let mut finding = NOSPACE
+        .finding(subject, "its database reached the quota")
+        .with_command(view.commands().defrag_command());
+    let Some(blocker) = view.defrag_blockers().into_iter().next() else {
         // `live_data_remedy` applies if current values fill the quota, so that defragmenting is not enough.
-        None => match view.live_data_remedy() {
-            Some(remedy) => finding
-                .with_remedy(remedy.text)
-                .with_commands(remedy.commands),
-            None => finding.with_command(view.commands().defrag_command()),
-        },
-        Some(blocker) if blocker.id == RefusalId::QuorumLost => finding
-            .with_remedy("Restore the quorum first. Compacting and disarming the alarm need it."),
-        Some(blocker) if blocker.id == RefusalId::NotPermitted => finding.with_remedy(
-            "Run `kubectl etcd-replace defrag` with a `--user` that has the root role.",
+        finding.remedy = view.live_data_remedy().unwrap_or(finding.remedy);
+        return finding;
+    };
+    let text = match blocker.id {
+        RefusalId::QuorumLost => {
+            "Restore the quorum first. Compacting and disarming the alarm need it.".to_owned()
+        }
+        RefusalId::NotPermitted => {
+            "Run `kubectl etcd-replace defrag` with a `--user` that has the root role.".to_owned()
+        }
+        _ => format!(
+            "Do not defragment yet: {}. {}",
+            blocker.sentence, blocker.remedy
         ),
-        // A full learner must be removed first, so print the commands for that instead of `defrag`.
-        Some(blocker) if blocker.id == RefusalId::LearnerFull => finding
-            .with_remedy(format!(
-                "Do not defragment yet: {}. {}",
-                blocker.sentence, blocker.remedy
-            ))
-            .with_commands(blocker.commands),
-        Some(blocker) => finding
-            .with_remedy(format!(
-                "Do not defragment yet: {}. {} Then run this command.",
-                blocker.sentence, blocker.remedy
-            ))
-            .with_command(view.commands().defrag_command()),
-    }
+    };
+    finding.blocked(text, Some(blocker))
 }
 
 fn corrupt_finding(view: &ClusterView<'_>, subject: Subject) -> Finding {

@@ -5,6 +5,7 @@
 use base::human::pluralize;
 use jiff::Timestamp;
 use model::{CertificateFacts, CertificateFile, CertificateRole, ProbeErrorKind, ProcessState};
+use planner::Need;
 
 use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
@@ -100,6 +101,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             .filter_map(|it| Some((it, unloaded_ca_finding(view, it)?)));
         let (members, found): (Vec<_>, Vec<_>) = outdated.unzip();
         findings.extend(found.into_iter().map(|finding| Finding {
+            need: Need::Procedure,
             remedy: view.ca_reload_remedy(&members),
             ..finding
         }));
@@ -251,7 +253,7 @@ pub(crate) fn advise_renewal(view: &ClusterView<'_>, findings: &mut [Finding]) {
     });
     let renewal = view.renewal_remedy(&affected.collect::<Vec<_>>());
     for finding in findings.iter_mut().filter(|f| is_about_expiry(f)) {
-        finding.remedy = renewal.clone();
+        (finding.need, finding.remedy) = (Need::Procedure, renewal.clone());
         if finding.id == EXPIRED.id {
             let warning = "Expiry leaves the data intact. Restart nothing before you renew, because \
                          open connections still work. ";

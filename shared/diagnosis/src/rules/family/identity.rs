@@ -6,7 +6,7 @@
 use base::human::pluralize;
 use etcd_logs::Finding as LogFinding;
 use model::{ClusterId, ListedMember, ProcessState, ResponseHeader};
-use planner::Choice;
+use planner::{Choice, Effect};
 
 use super::process;
 use crate::report::{Finding, Severity, Subject};
@@ -162,14 +162,17 @@ fn replaced_cluster(view: &ClusterView<'_>) -> Option<Finding> {
     let processes = view
         .responding_members()
         .flat_map(|it| &it.observed.process);
-    let mut commands = Vec::from_iter(processes.filter_map(|it| view.commands().stop_command(it)));
+    let mut commands =
+        Vec::from_iter(processes.filter_map(|it| Some(view.commands().stop_command(it)?.into())));
     if commands.is_empty() {
         return Some(finding);
     }
     commands.push(view.recover_dry_run_command());
     let stop = "If it was started by mistake, stop it, and compare the members' files. Name every node of the earlier cluster in the access flags.";
     let keep = "If the change was intended, delete the cache file that the note names.";
-    let finding = finding.with_remedy("Do not write to this cluster until you have decided.");
+    let finding = finding
+        .with_remedy("Do not write to this cluster until you have decided.")
+        .with_effects(view.effects(Effect::Stop, view.responding_members()));
     Some(finding.with_choices([Choice::new(stop, commands), Choice::new(keep, [])]))
 }
 

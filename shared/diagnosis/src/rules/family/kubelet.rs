@@ -141,7 +141,7 @@ fn explain_stops(
                 .with_remedy(
                     "Check the node over ssh, which compares the cgroup drivers and the probes.",
                 )
-                .with_command(view.commands().over_ssh("kubectl etcd-health")),
+                .with_command(view.commands().health_over_ssh()),
         }
     };
     Some(finding)

@@ -105,7 +105,7 @@ fn down_with_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<F
         .finding(member.subject(), cause)
         .with_evidence(format!("node {}", node.name), evidence)
         .with_remedy(remedy)
-        .with_command(view.commands().over_ssh("kubectl etcd-health"));
+        .with_command(view.commands().health_over_ssh());
     Some(view.advise_removal_if_gone(finding, member))
 }
 

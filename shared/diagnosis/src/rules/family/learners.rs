@@ -3,7 +3,7 @@
 //! Rules for learners that have not been promoted or are not catching up.
 
 use model::ProcessState;
-use planner::Choice;
+use planner::{Choice, Effect, Need};
 
 use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
@@ -61,7 +61,14 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding)
             .remove_command(member)
             .filter(|_| finding.id == STALLED.id);
         let is_startable = member.process_state() == ProcessState::Exited && !member.has_no_data();
-        let start = view.member_start_command(member).filter(|_| is_startable);
+        let start = view
+            .safe_start_command(member)
+            .filter(|_| is_startable && view.may_start_members());
+        if start.is_some() {
+            finding = finding
+                .needing(Need::Join)
+                .with_effects(view.effects(Effect::Start, [member]));
+        }
         return match (start, removal) {
             (Some(start), Some(remove)) => finding.with_choices([
                 Choice::new("Start it, so that it can catch up.", [start]),
@@ -72,6 +79,7 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding)
     }
     match view.try_promote_command(member) {
         Ok(command) => finding
+            .needing(Need::Join)
             .with_remedy(
                 "It has caught up. Promote it, unless the tool that added it is still running.",
             )

@@ -2,6 +2,9 @@
 
 //! Rules for flags that were meant for one start and do harm at the next.
 
+use planner::Effect;
+use planner::script::chain_if_any;
+
 use super::process;
 use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, parse_initial_cluster, rank};
@@ -116,9 +119,12 @@ fn forced_restart_finding(
     if !unlisted.is_empty() {
         finding = finding.with_evidence("unlisted processes", unlisted.join(", "));
     }
-    let restart = view
-        .restart_service(member)
-        .map(|commands| view.script_on_member(member, &commands));
+    let restart = chain_if_any(view.restart_lines(member));
     let next_check = view.commands().health_command();
-    Some(finding.with_commands(restart).with_command(next_check))
+    Some(
+        finding
+            .with_effects(view.effects(Effect::Start, [member]))
+            .with_commands(restart)
+            .with_command(next_check),
+    )
 }

@@ -272,6 +272,7 @@ fn to_finding(
         title: title.to_owned(),
         evidence: Vec::new(),
         cause: log_finding.cause.clone(),
+        need: planner::Need::Attention,
         remedy: planner::Remedy::new(applicable_remedy(view, log_finding), []),
         reference: log_finding.references.join(", "),
         symptoms: Vec::new(),
@@ -307,10 +308,10 @@ fn add_catalogue_remedy(
     if is_unstarted && is_join_error && view.quorum_holds() {
         return view.advise_finishing_join(finding, member);
     }
-    // The catalogue suggests `etcd-replace node` only for problems that a replacement fixes. Of the others,
-    // `storage::advise` handles a denied permission and a full disk, and leaves the rest unchanged.
-    let command = log_finding.command.as_deref().unwrap_or_default();
-    if !command.contains("etcd-replace node") {
+    // A finding that turned out to be about a peer has no command.
+    if log_finding.command.is_none()
+        || !signature(log_finding).is_some_and(|it| it.needs_new_data())
+    {
         return super::storage::advise(view, member, finding);
     }
     view.advise_replacement(finding, member)

@@ -10,7 +10,7 @@ use model::{
     Distribution, KubernetesObservation, ListSource, ListedMember, MemberId, NodeObservation,
     Probe, ProbeErrorKind, ProcessState, Via,
 };
-use planner::Choice;
+use planner::{Choice, Command, Need};
 
 use super::{identity, process};
 use crate::report::{Finding, Severity, Subject};
@@ -303,11 +303,18 @@ fn check_unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         }
         // If the entry was added as the second voter, it has cost the cluster its quorum.
         if view.failed_join().is_some() {
-            finding.remedy = view.quorum_remedy();
+            (finding.need, finding.remedy) = (Need::Quorum, view.quorum_remedy());
         }
         findings.push(match member.is_down() && view.quorum_holds() {
             true => view.advise_finishing_join(finding, member),
-            false => finding.with_commands(view.remove_command(member)),
+            false => match view.remove_command(member) {
+                // Only the operator can tell whether a process that runs there is about to join.
+                Some(remove) if member.observed.process.is_none() => {
+                    finding.needing(Need::Join).with_command(remove)
+                }
+                Some(remove) => finding.with_command(remove),
+                None => view.offer_to_cancel_join(finding, member),
+            },
         });
     }
 }
@@ -446,9 +453,9 @@ fn check_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 
 /// Returns the health command with ssh access, or `None` if the nodes are already reached. Only a
 /// node itself shows whether its member can be added again.
-fn ssh_check_command(view: &ClusterView<'_>) -> Option<String> {
+fn ssh_check_command(view: &ClusterView<'_>) -> Option<Command> {
     let reaches_nodes = matches!(view.observation.access.via, Via::Ssh | Via::Docker);
-    (!reaches_nodes).then(|| view.commands().over_ssh("kubectl etcd-health"))
+    (!reaches_nodes).then(|| view.commands().health_over_ssh())
 }
 
 /// The roles whose nodes run etcd. kubeadm has no etcd role, and runs it on every control-plane node.

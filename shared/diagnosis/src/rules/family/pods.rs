@@ -4,6 +4,7 @@
 //! A member's findings merge into the one with the highest [`rank`]. Offsets order the rules of one level.
 
 use model::{Distribution, PodEvent, PodFacts, ProcessObservation};
+use planner::Effect;
 
 use super::process::evidence_source;
 use crate::report::{Finding, Severity};
@@ -146,6 +147,7 @@ fn check_rejection(
     let finding = REJECTED
         .finding(member.subject(), cause)
         .with_evidence(evidence_source(process), format!("{reason}: {message}"))
+        .with_effects(view.effects(Effect::Start, [member]))
         .with_commands(restart);
     Some(finding)
 }

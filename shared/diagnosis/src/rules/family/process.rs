@@ -3,8 +3,8 @@
 //! Rules for the state of the container, pod or service that runs a member.
 
 use base::human::pluralize;
-use base::shell::quote;
 use model::{ProcessKind, ProcessObservation, ProcessState};
+use planner::Need;
 
 use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
@@ -12,8 +12,18 @@ use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 pub(crate) const FAMILY: Family = Family {
     name: "process",
     rules: &[
-        PAUSED, RESTARTING, EXITED, CREATED, OOM, RESTARTED, DB_LOCKED, NON_MEMBER, AMBIGUOUS,
-        DISPLACED, COPIED,
+        PAUSED,
+        RESTARTING,
+        EXITED,
+        CREATED,
+        OOM,
+        RESTARTED,
+        DB_LOCKED,
+        NON_MEMBER,
+        AMBIGUOUS,
+        DISPLACED,
+        COPIED,
+        MANIFEST_MOVED,
     ],
     check,
 };
@@ -53,7 +63,7 @@ const EXITED: Rule = Rule {
     condition: "the runtime reports that the process has exited",
     authority: "container runtime",
     meaning: "The process was stopped, or it exited and was not restarted.",
-    remedy: "Check its log to see why it stopped. Then start it, and check again.",
+    remedy: "Check its log to see why it stopped. Then start it.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
 const CREATED: Rule = Rule {
@@ -116,6 +126,19 @@ pub(crate) const COPIED: Rule = Rule {
              etcd on this node and rename `member` in its data directory. Then check again.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
+const MANIFEST_MOVED: Rule = Rule {
+    id: "manifest-moved",
+    title: "the etcd manifest was moved",
+    severity: Severity::Degraded,
+    rank: rank::ROOT + 1,
+    condition: "The static pod directory has no etcd manifest. Several different ones were found elsewhere, \
+                or one whose data directory has no log.",
+    authority: "the files on the node",
+    meaning: "An outdated copy could start another version of etcd, or start it on other data.",
+    remedy: "Choose the member's manifest. etcd stays stopped, and the next check says whether it may start.",
+    reference: "docs/guides/runbook.md",
+};
+
 const RESTARTED: Rule = Rule {
     id: "process-restarts",
     title: "etcd restarted repeatedly",
@@ -158,6 +181,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let Some(process) = &member.observed.process else {
             continue;
         };
+        findings.extend(moved_manifests(view, member));
         if member.listed().is_none() {
             let ambiguous = ambiguous_process(view, member, process);
             findings.extend(ambiguous.or_else(|| unlisted_process(view, member, process)));
@@ -260,26 +284,16 @@ fn state_finding(
             .with_evidence(evidence_source(process), state_text(process));
         return Some(finding.with_rank(rank::INDEPENDENT));
     }
-    let (rule, cause, command) = match process.state {
-        ProcessState::Paused => (
-            &PAUSED,
-            "it accepts connections but cannot respond",
-            view.commands().unpause_command(process),
-        ),
-        ProcessState::Restarting => (
-            &RESTARTING,
-            "it exits soon after every start",
-            Some(view.commands().log_command(process)),
-        ),
+    let (rule, cause) = match process.state {
+        ProcessState::Paused => (&PAUSED, "it accepts connections but cannot respond"),
+        ProcessState::Restarting => (&RESTARTING, "it exits soon after every start"),
         ProcessState::Exited => (
             &EXITED,
             "it was stopped, or it exited and was not restarted",
-            view.commands().start_command(process),
         ),
         ProcessState::Created => (
             &CREATED,
             "it was never started, or the runtime failed to start it",
-            view.commands().start_command(process),
         ),
         ProcessState::Running | ProcessState::Unknown => return None,
     };
@@ -289,70 +303,40 @@ fn state_finding(
     if let Some(error) = process.error.as_deref().filter(|e| !e.is_empty()) {
         finding = finding.with_evidence(evidence_source(process), error);
     }
-    Some(advise_next_step(view, member, process, finding, command))
+    Some(with_need(view, process, finding))
 }
 
-/// Adds `command`, which starts or unpauses the process or shows its log. If a start would be unsafe, adds a
-/// warning instead. `rules::start_safety` later warns of hazards in the member's files.
-fn advise_next_step(
-    view: &ClusterView<'_>,
-    member: &MemberView<'_>,
-    process: &ProcessObservation,
-    mut finding: Finding,
-    command: Option<String>,
-) -> Finding {
-    let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
-    if is_stopped && let Some(run) = view.observation.unfinished_recovery() {
-        let finding = finding.with_remedy("Do not start it. Resume the unfinished recovery.");
-        return finding.with_command(view.commands().resume_command(run));
+fn with_need(view: &ClusterView<'_>, process: &ProcessObservation, finding: Finding) -> Finding {
+    let log = view.commands().log_command(process);
+    match process.state {
+        ProcessState::Restarting => finding.with_command(log),
+        // The kubelet deletes the log of a pod whose manifest is gone.
+        ProcessState::Exited if process.has_stopped_manifest() => finding
+            .needing(Need::Start)
+            .with_remedy("Start the member, which puts its manifest back."),
+        ProcessState::Exited => finding.needing(Need::Start).with_command(log),
+        _ => finding.needing(Need::Start),
     }
-    if let Some(hazard) = process.start_hazard() {
-        // A replacement needs a quorum.
-        if !view.quorum_holds() {
-            let text =
-                format!("Do not start it: {hazard}. The dry run shows how to restore the quorum.");
-            return finding
-                .with_remedy(text)
-                .with_command(view.recover_dry_run_command());
-        }
-        let text = format!(
-            "Do not start it: {hazard}. Replace the member instead, or resume its unfinished replacement or recovery."
-        );
-        let plan = format!("kubectl etcd-replace plan {}", quote(&member.cli_name()));
-        let plan = view.commands().with_access_flags(&plan);
-        return finding.with_remedy(text).with_command(plan);
-    }
-    // The kubelet deletes the log of a pod whose manifest is gone.
-    if is_stopped && process.has_stopped_manifest() {
-        let otherwise = match command {
-            Some(_) => "start the member",
-            None => "check which data the manifest mounts before you move it back",
-        };
-        finding = finding.with_remedy(format!(
-            "If a repair moved its manifest, resume that repair. Otherwise, {otherwise}."
-        ));
-    } else if process.state == ProcessState::Exited {
-        finding = finding.with_command(view.commands().log_command(process));
-    }
-    if is_stopped && process.config.is_true("force-new-cluster") {
-        return finding.with_remedy(
-            "Do not start it yet. Remove force-new-cluster from its configuration first, or it \
-             removes all other members. Then run the check again.",
-        );
-    }
-    if !is_stopped || view.may_start_members() {
-        return finding.with_commands(command);
-    }
-    // Without a quorum, only the member's files show whether a start is safe.
-    if view.quorum_is_lost() {
-        let text = "Check its log to see why it stopped. Start it only as the finding about the quorum says.";
-        return finding.with_remedy(text);
-    }
-    let text = "Check its log to see why it stopped. No quorum is confirmed, so start it only if \
-                the dry run says to start it.";
-    finding
-        .with_remedy(text)
-        .with_command(view.recover_dry_run_command())
+}
+
+fn moved_manifests(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let choices = view.manifest_choices(member);
+    let cause = "the static pod directory has no etcd manifest, and it is not certain which file is the member's";
+    let finding = MANIFEST_MOVED
+        .finding(member.subject(), cause)
+        .needing(Need::DataAccess);
+    let paths = member
+        .observed
+        .process
+        .as_ref()?
+        .moved_manifests()
+        .iter()
+        .map(|it| format!("{:?}", it.path));
+    (!choices.is_empty()).then(|| {
+        finding
+            .with_evidence("node", Vec::from_iter(paths).join(", "))
+            .with_choices(choices)
+    })
 }
 
 /// Whether the member of a supposedly stopped pod responds. The kubelet's status lags by seconds.

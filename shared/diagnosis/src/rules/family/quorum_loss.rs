@@ -2,7 +2,7 @@
 
 //! Rules for a cluster that serves no linearizable read, because it has no quorum or is too slow.
 
-use planner::Remedy;
+use planner::Need;
 
 use crate::blockers::would_fail;
 use crate::report::{Finding, Severity, Subject};
@@ -68,17 +68,11 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let reason = member.health.reason().unwrap_or("healthy");
         finding = finding.with_evidence(member.label(), reason);
     }
-    finding.remedy = match view.observation.unfinished_recovery() {
-        Some(run) => Remedy::new(
-            "A recovery has locked the members. Unless it is still running, resume it on the machine that started it. Do not start any member yourself.",
-            [view.commands().resume_command(run)],
-        ),
-        None => view.quorum_remedy(),
-    };
+    (finding.need, finding.remedy) = (Need::Quorum, view.quorum_remedy());
     // These voters have a fault that new data would not fix, so a recovery refuses to run.
     let faulty_voters = labels(view.voters().filter(|it| would_fail(view, it).is_some()));
-    let dry_run = view.recover_dry_run_command();
-    if !faulty_voters.is_empty() && finding.remedy.commands.contains(&dry_run) {
+    let has_dry_run = finding.remedy.commands.iter().any(|it| !it.is_read_only());
+    if !faulty_voters.is_empty() && has_dry_run {
         finding.remedy.text += &format!(
             " New data does not fix the fault of {faulty_voters}, so correct it as this report describes. \
              Until then, the dry run only shows the state of the files and refuses (would-fail)."

@@ -5,6 +5,7 @@
 use base::shell::quote;
 use model::url::host;
 use model::{Distribution, ProbeErrorKind, ProcessState, Via};
+use planner::{Command, Effect};
 
 use super::{certificates, expiry};
 use crate::procedures::static_pod::moved_manifest_hint;
@@ -308,14 +309,16 @@ fn advise_on_missing_pod(
             .with_command(view.recover_dry_run_command());
     }
     let remedy = format!(
-        "{remedy} The next check then says whether it may start.{} Otherwise, if its manifest is in place and does \
-         not set --force-new-cluster, restart the kubelet.",
-        member.unchecked_start_warning().unwrap_or_default()
+        "{remedy} The next check then says whether it may start. Otherwise, if its manifest is in place and does \
+         not set --force-new-cluster, restart the kubelet."
     );
     let restart = view
         .commands()
         .on_member(member.observed, "systemctl restart kubelet");
-    finding.with_remedy(remedy).with_command(restart)
+    finding
+        .with_remedy(remedy)
+        .with_effects(view.effects(Effect::Start, [member]))
+        .with_command(restart)
 }
 
 /// Adds the commands that investigate the failure, and a removal if the machine may be gone.
@@ -335,7 +338,8 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> 
                  between this machine and its client port."
             ));
         }
-        let ping = host(member.endpoint()).map(|host| format!("ping -c 3 {}", quote(host)));
+        let ping =
+            host(member.endpoint()).map(|host| Command::read(format!("ping -c 3 {}", quote(host))));
         return view.advise_removal_if_gone(finding.with_commands(ping), member);
     }
     if finding.id == REFUSED.id {

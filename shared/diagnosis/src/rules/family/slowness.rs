@@ -148,7 +148,7 @@ fn advise_moving_leader(view: &ClusterView<'_>, cause: &mut Finding, slow_subjec
         let advice =
             format!("Every write waits for this leader, so move the leadership to {name} first. ");
         cause.remedy.text.insert_str(0, &advice);
-        cause.remedy.commands.insert(0, command);
+        cause.remedy.commands.insert(0, command.into());
     }
 }
 

@@ -101,22 +101,21 @@ fn advise_defrag(
     finding: Finding,
     would_free_space: bool,
 ) -> Finding {
-    if view.quorum.healthy_voters < view.quorum.voters {
-        return finding
-            .with_remedy("Wait until every member is healthy, then defragment one at a time.");
-    }
+    let defrag = (would_free_space && !member.observed.is_learner())
+        .then(|| view.commands().defrag_command());
+    let finding = finding.with_commands(defrag);
     if let Some(blocker) = view.defrag_blockers().into_iter().next() {
         let remedy = format!(
             "Do not defragment yet: {}. {}",
             blocker.sentence, blocker.remedy
         );
-        return finding.with_remedy(remedy).with_commands(blocker.commands);
+        return finding.blocked(remedy, Some(blocker));
     }
     if member.observed.is_learner() && would_free_space {
         return finding
             .with_remedy("etcd cannot defragment a learner. Promote or remove it first.");
     }
-    finding.with_commands(would_free_space.then(|| view.commands().defrag_command()))
+    finding
 }
 
 /// Whether over 10 % of the file may be free. Always true before 3.4, which reports no size in use.

@@ -5,6 +5,7 @@
 use base::human::human_bytes;
 use base::shell::join;
 use model::{FileSystem, Ownership, StorageFacts, Via};
+use planner::{Command, Remedy};
 
 use super::disk::SPACE_LOW;
 use crate::report::Finding;
@@ -51,14 +52,36 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     // The log lines go last, because they repeat the title and a short report shows only the first lines.
     finding.evidence.rotate_left(log_evidence_count);
 
-    // Without a quorum, only the next check can tell whether a start is safe.
-    let start = view.member_start_command(member);
-    finding.with_command(start.unwrap_or_else(|| view.commands().health_command()))
+    finding.with_command(view.commands().health_command())
+}
+
+/// Reports data that a member which is down cannot write, unless `finding` does. Its log shows no
+/// permission error until it runs again.
+pub(crate) fn unreported_ownership(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    finding: &Finding,
+) -> Option<Finding> {
+    let storage = member
+        .storage()
+        .filter(|it| it.is_unwritable() && member.is_down() && finding.id != "perm")?;
+    let empty = Finding {
+        evidence: Vec::new(),
+        remedy: Remedy::default(),
+        ..finding.clone()
+    };
+    Some(advise_ownership(
+        view,
+        member,
+        empty,
+        &storage.data_dir,
+        storage.ownership.as_ref()?,
+    ))
 }
 
 /// Names the file that denies etcd access, and adds commands that give the data to etcd's user.
 /// Adds no command if access is correct now, or if other programs may share the directory.
-pub(crate) fn advise_ownership(
+fn advise_ownership(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     finding: Finding,
@@ -130,7 +153,9 @@ fn advise_freeing_space(
     let mut finding = finding.with_evidence("file system", usage);
     let list_largest = |unit| {
         let command = join(["du", "-xa", unit, &file_system.mount_point]);
-        view.commands().on_member(member.observed, &command) + " | sort -rh | head -n 20"
+        Command::read(
+            view.commands().on_member(member.observed, &command) + " | sort -rh | head -n 20",
+        )
     };
     if file_system.is_out_of_inodes {
         let text = "Find the directory with the most files, and move or delete those that you do not need. \

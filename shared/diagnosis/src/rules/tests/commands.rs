@@ -35,7 +35,7 @@ fn in_pods(observation: &mut Observation, source: Distribution) {
 }
 
 /// The commands of the only finding.
-fn commands(observation: Observation) -> Vec<String> {
+fn commands(observation: Observation) -> Vec<planner::Command> {
     let mut found = findings(observation);
     assert_eq!(found.len(), 1, "{found:?}");
     found.remove(0).remedy.commands
@@ -246,7 +246,7 @@ fn no_start_is_advised_with_force_new_cluster() {
             isolate(member_mut(&mut observation, 1));
         }
         let found = findings(observation);
-        let all: Vec<&String> = found.iter().flat_map(|f| &f.remedy.commands).collect();
+        let all: Vec<_> = found.iter().flat_map(|f| &f.remedy.commands).collect();
         assert!(!all.iter().any(|c| c.contains(" start ")), "{all:?}");
         let text = &found[0].remedy.text;
         assert!(text.contains("Do not start"), "{text}");

@@ -380,8 +380,14 @@ fn nothing_is_defragmented_while_a_member_is_missing() {
     fail_all_probes(member_mut(&mut observation, 3), ProbeErrorKind::DialTimeout);
     let findings = findings(observation);
     let fragmented = findings.iter().find(|f| f.id == "db-fragmented").unwrap();
-    assert_eq!(fragmented.remedy.commands, [""; 0]);
-    assert!(fragmented.remedy.text.contains("every member is healthy"));
+    assert!(
+        fragmented
+            .remedy
+            .commands
+            .iter()
+            .all(|it| it.is_read_only())
+    );
+    assert!(fragmented.remedy.text.contains("not healthy: etcd-n3"));
 }
 
 #[test]

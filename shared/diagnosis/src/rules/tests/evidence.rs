@@ -9,7 +9,10 @@ use planner::evidence::{caveat, commands_without_evidence};
 use crate::testing::procedures::{all, catalogue_remedies, distributions};
 
 /// Every finding that any test of this crate produces is checked here.
-pub(crate) fn assert_known<'a>(text: &'a str, commands: impl IntoIterator<Item = &'a String>) {
+pub(crate) fn assert_known<'a>(
+    text: &'a str,
+    commands: impl IntoIterator<Item = &'a planner::Command>,
+) {
     let unknown = commands_without_evidence(text, commands);
     assert!(
         unknown.is_empty(),

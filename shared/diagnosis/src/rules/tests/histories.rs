@@ -187,7 +187,7 @@ fn slow_requests_before_a_kill_do_not_hide_the_start_command() {
     set_log(member, &[line; 10]);
     let remedy = findings(observation).remove(0).remedy;
     assert!(
-        remedy.commands.concat().contains(" start etcd"),
+        remedy.commands.concat().contains(" restart etcd-n2"),
         "{remedy:?}"
     );
 }

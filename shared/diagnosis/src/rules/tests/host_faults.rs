@@ -109,10 +109,10 @@ fn a_wrong_owner_is_corrected_first_even_without_a_logged_error() {
         storage: Some(owned_by_root("/d")),
         ..HostFacts::default()
     });
-    let first = findings(observation).remove(0);
-    assert_eq!(first.id, "quorum-lost");
-    assert!(first.remedy.commands[0].contains("chown etcd /d"));
-    assert!(first.remedy.commands[1].starts_with("kubectl etcd-health"));
+    let commands = planned_commands(observation);
+    assert!(commands[0].ends_with("10.0.0.3 stop etcd"));
+    assert!(commands[1].contains("chown etcd /d"));
+    assert!(commands[2].contains("recover --dry-run"));
 }
 
 #[test]
@@ -145,20 +145,15 @@ fn an_old_log_does_not_block_a_recovery_after_the_owner_was_corrected() {
 }
 
 #[test]
-fn no_recovery_is_advised_while_members_restart_without_access() {
+fn members_that_restart_without_access_are_stopped_before_a_recovery() {
     let line = "2026-11-22 07:32:27.101112 C | etcdmain: cannot access data directory: open /d/.touch: permission denied";
     let mut observation = cluster(3);
     for index in 1..=3 {
         crash_loop(member_mut(&mut observation, index), &[line]);
     }
-    let first = findings(observation).remove(0);
-    assert_eq!(first.id, "quorum-lost");
-    assert!(
-        first
-            .remedy
-            .all_commands()
-            .all(|it| !it.contains("recover"))
-    );
+    let commands = planned_commands(observation);
+    assert!(commands[..3].iter().all(|it| it.ends_with(" stop etcd")));
+    assert!(commands.last().unwrap().contains("recover --dry-run"));
 }
 
 #[test]
@@ -168,9 +163,16 @@ fn an_empty_member_is_stopped_before_its_node_is_repaired() {
         ..owned_by_root("/d")
     };
     for error in ["permission denied", "no space left on device"] {
-        let with_data = owned_by_root("/d");
+        let (unread, mut sound) = (owned_by_root("/d"), cluster(3));
+        nodes::process(&mut sound, 3)
+            .host
+            .get_or_insert_default()
+            .storage = Some(unread.clone());
+        nodes::set_sound_files(&mut sound, 3);
+        let with_data = nodes::host(&mut sound, 3).storage.take().unwrap();
         for (storage, down, stops) in [
             (&with_data, 1, false),
+            (&unread, 1, true),
             (&storage, 1, true),
             (&storage, 3, true),
         ] {
@@ -189,7 +191,7 @@ fn an_empty_member_is_stopped_before_its_node_is_repaired() {
     process.host.get_or_insert_default().storage = Some(storage);
     let view = ClusterView::new(&observation);
     assert!(would_fail(&view, &view.members[2]).unwrap().commands[0].contains("stop etcd"));
-    let commands = findings(observation).remove(0).remedy.commands;
+    let commands = planned_commands(observation);
     assert!(commands[0].contains("stop etcd"));
     assert!(commands[1].contains("chown"));
     assert!(commands[2].contains("recover --dry-run"));

@@ -52,7 +52,7 @@ pub(super) fn with_stopped_member(is_empty: bool) -> Observation {
     observation
 }
 
-pub(super) fn advice(observation: Observation) -> Vec<String> {
+pub(super) fn advice(observation: Observation) -> Vec<planner::Command> {
     findings(observation).remove(0).remedy.commands
 }
 
@@ -130,7 +130,7 @@ fn a_wiped_member_is_replaced_and_not_started() {
     assert!(
         advice(with_stopped_member(false))
             .concat()
-            .ends_with("start etcd")
+            .contains(" restart etcd-n3")
     );
 }
 

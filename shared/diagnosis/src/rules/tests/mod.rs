@@ -23,3 +23,5 @@ mod reachability;
 mod restarts;
 mod slowness;
 mod starts;
+mod two_faults;
+mod whole_cluster;

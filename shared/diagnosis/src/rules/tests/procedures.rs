@@ -18,7 +18,7 @@ use crate::testing::{
 };
 
 /// Returns the steps of a procedure, after checking that only the final check is outside the chain.
-fn steps_of(commands: &[String]) -> Vec<&str> {
+fn steps_of(commands: &[planner::Command]) -> Vec<&str> {
     assert_eq!(commands.len(), 2);
     commands.iter().flat_map(|it| it.split(" &&\n")).collect()
 }

@@ -111,7 +111,8 @@ fn a_paused_member_is_to_be_unpaused() {
         findings[0]
             .remedy
             .commands
-            .contains(&"docker -H ssh://root@10.0.0.2 unpause etcd".to_owned())
+            .concat()
+            .starts_with("kubectl etcd-replace restart etcd-n2 ")
     );
 }
 

@@ -28,7 +28,7 @@ fn the_remedy_for_an_outage_does_not_start_a_forced_or_restored_member() {
     let restored = with_moved_majority(|raft, _| raft.log = LogContent::New);
     for observation in [with_moved_majority(FORCED), restored] {
         let remedy = findings(observation).remove(0).remedy;
-        assert!(remedy.text.contains("etcd-n3 must not start"), "{remedy:?}");
+        assert!(remedy.text.contains("Do not start etcd-n3"), "{remedy:?}");
         let commands = remedy.commands.join("\n");
         let edits = commands.lines().filter(|it| it.contains("sed -E"));
         let starts = Vec::from_iter(edits.map(|it| it.contains("systemctl start")));
@@ -42,7 +42,12 @@ fn a_running_member_with_force_new_cluster_is_not_stopped_for_a_renewal() {
     nodes::host(&mut observation, 3).unit_forces_new_cluster = Some(true);
     set_flag(&mut observation, 3, "force-new-cluster", "true");
     let findings = findings(observation);
-    let commands = String::from_iter(findings.iter().flat_map(|it| it.remedy.commands.clone()));
+    let commands = String::from_iter(
+        findings
+            .iter()
+            .flat_map(|it| it.remedy.commands.clone())
+            .map(String::from),
+    );
     assert!(
         commands.contains("openssl") && !commands.contains("systemctl stop"),
         "{commands}"
@@ -113,7 +118,7 @@ fn with_expired_ca_and_files(change: Change) -> Observation {
 fn the_removal_of_one_running_member_is_not_a_forced_start() {
     let one_removed: Change = |raft, _| raft.removed_members.push(listed(1).id);
     let (text, _) = procedure(with_expired_ca_and_files(one_removed));
-    assert!(!text.contains("must not"), "{text}");
+    assert!(!text.contains("Do not start"), "{text}");
 }
 
 /// Every node has a CA that was issued just now, and only the second member started before that.
@@ -252,7 +257,7 @@ fn force_new_cluster_is_removed_before_another_fault_is_corrected() {
         &["flag provided but not defined: -bogus"],
     );
     let text = findings(observation).remove(0).remedy.text;
-    assert!(text.starts_with("First remove force-new-cluster"), "{text}");
+    assert!(text.starts_with("Remove force-new-cluster"), "{text}");
 }
 
 #[test]
@@ -290,7 +295,8 @@ fn a_forced_member_that_was_stopped_is_not_restarted() {
         let commands = String::from_iter(
             findings(observation)
                 .into_iter()
-                .flat_map(|it| it.remedy.commands),
+                .flat_map(|it| it.remedy.commands)
+                .map(String::from),
         );
         assert_eq!(
             commands.contains("restart"),
@@ -382,11 +388,22 @@ fn a_moved_manifest_is_put_back_only_with_safe_flags_and_files() {
         (with_files(|_, _| ()), true),
         (with_files(FORCED), false),
         (flagged, false),
-        (unread, false),
+        // `restart` reads the files itself.
+        (unread, true),
     ] {
         let findings = findings(on_kubeadm(observation, STOPPED_MANIFEST));
-        let commands = String::from_iter(findings.into_iter().flat_map(|it| it.remedy.commands));
-        assert_eq!(commands.contains("mv -nT"), may_start, "{commands}");
+        let commands = String::from_iter(
+            findings
+                .into_iter()
+                .flat_map(|it| it.remedy.commands)
+                .map(String::from),
+        );
+        assert!(!commands.contains("mv "), "{commands}");
+        assert_eq!(
+            commands.contains(" restart etcd-n3"),
+            may_start,
+            "{commands}"
+        );
     }
 }
 
@@ -397,7 +414,7 @@ fn the_members_that_a_stopped_forced_member_left_keep_running() {
     });
     nodes::process(&mut observation, 3).state = ProcessState::Exited;
     let mut view = ClusterView::new(&observation);
-    view.files_differ = true;
+    view.comparison = crate::view::FileComparison::Differ;
     let stopped = Vec::from_iter(view.members.iter().map(|it| view.must_stay_stopped(it)));
     assert_eq!(stopped, [false, false, true]);
     let refusal = crate::blockers::would_fail(&view, &view.members[0]).unwrap();

@@ -41,7 +41,7 @@ fn the_advice_to_start_says_whether_the_files_were_checked() {
         (with_stopped_member(false), true),
     ] {
         let remedy = findings(observation).remove(0).remedy;
-        assert!(remedy.commands.concat().contains(" start "));
+        assert!(remedy.commands.concat().contains(" restart etcd-n3"));
         assert_eq!(remedy.text.contains("were not checked"), is_unchecked);
     }
 }
@@ -50,10 +50,10 @@ fn the_advice_to_start_says_whether_the_files_were_checked() {
 fn the_repair_of_a_restarting_member_says_what_is_known_about_its_files() {
     let line = "2026-11-22 07:32:27.101112 C | etcdmain: cannot access data directory: open /d/.touch: no space left on device";
     let cases: [(Change, &str); 4] = [
-        (FORCED, "Do not start it"),
+        (FORCED, "Do not start etcd-n3"),
         (
             |raft, _| raft.is_in_leader_log = Some(false),
-            "Do not start it",
+            "Do not start etcd-n3",
         ),
         (
             |raft, _| raft.is_in_leader_log = None,
@@ -82,23 +82,22 @@ fn a_crash_loop_that_is_observed_while_it_runs_is_stopped_before_its_repair() {
     (process.restart_count, process.started_at) = (Some(4), Some(now()));
     set_log(member, &[line]);
     let remedy = findings(observation).remove(0).remedy;
-    assert!(remedy.text.starts_with("Do not start it"), "{remedy:?}");
+    assert!(
+        remedy.text.starts_with("Do not start etcd-n3"),
+        "{remedy:?}"
+    );
     assert!(remedy.commands[0].contains(" stop "));
 }
 
 #[test]
-fn the_repair_of_a_forced_member_has_a_warning_after_its_peers_have_exited() {
+fn a_forced_member_is_stopped_before_its_repair_after_its_peers_have_exited() {
     let line = "2026-11-22 07:32:27.101112 C | etcdmain: listen tcp 0.0.0.0:2379: bind: address already in use";
     let mut observation = with_files(FORCED);
     for index in 1..=2 {
         crash_loop(member_mut(&mut observation, index), &[]);
     }
     crash_loop(member_mut(&mut observation, 3), &[line]);
-    let findings = findings(observation);
-    let warned = findings
-        .iter()
-        .filter(|it| it.remedy.text.contains("stop etcd-n3 before the repair"));
-    assert_eq!(warned.count(), 2, "{findings:#?}");
+    assert!(planned_commands(observation)[0].ends_with("10.0.0.3 sudo docker stop etcd"));
 }
 
 #[test]
@@ -124,7 +123,7 @@ fn a_member_whose_files_do_not_fit_the_cluster_is_not_started() {
     for (change, evidence) in cases {
         let finding = findings(with_files(change)).remove(0);
         assert!(finding.evidence[0].text.contains(evidence), "{finding:?}");
-        assert!(finding.remedy.text.starts_with("Do not start it"));
+        assert!(finding.remedy.text.starts_with("Do not start etcd-n3"));
         assert_eq!(finding.remedy.commands, [REPLACE_COMMAND]);
     }
 }
@@ -136,7 +135,7 @@ fn another_fault_does_not_hide_that_a_start_is_unsafe() {
     (process.state, process.oom_killed) = (ProcessState::Restarting, true);
     let finding = findings(observation).remove(0);
     assert_eq!(finding.id, "process-oom");
-    assert!(finding.remedy.text.starts_with("Do not start it"));
+    assert!(finding.remedy.text.starts_with("Do not start etcd-n3"));
     assert!(finding.remedy.commands[0].contains(" stop "));
     assert!(
         finding

@@ -155,7 +155,7 @@ pub(super) fn with_choices(
     refusal.with_choices([
         Choice::new(
             format!("Keep the data of the running cluster, and set that of {name} aside."),
-            [consent_command],
+            [consent_command.into()],
         )
         .with_loss(format!("any writes that only {name} has")),
         Choice::new(

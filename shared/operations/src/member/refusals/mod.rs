@@ -61,12 +61,7 @@ pub fn check(state: &TargetState, options: &Options) -> Vec<Refusal> {
             _ => refusal,
         });
     }
-    for refusal in &mut all_refusals {
-        // The command that unpauses etcd depends on its runtime, which only the node's view knows.
-        if refusal.id == RefusalId::ProcessPaused && refusal.commands.is_empty() {
-            refusal.commands = vec![state.node.wording.unpause_command.clone()];
-        }
-    }
+
     let all_refusals = all_refusals
         .into_iter()
         .map(|refusal| consent::with_choices(refusal, state, options, "node"));

@@ -157,7 +157,11 @@ fn apply_command(command: &str, members: &mut [Member], (version, needs_all): (&
     let words: Vec<&str> = command.split(' ').collect();
     let (before, had_quorum) = (members.to_vec(), has_quorum(members));
     match words[..] {
-        ["docker", "-H", host, "start" | "unpause", _] => members[index(host)].1 = Healthy,
+        ["kubectl", "etcd-replace", "restart", name, ..]
+            if matches!(members[index(name)].1, Stopped | Paused) =>
+        {
+            members[index(name)].1 = Healthy
+        }
         [.., "member", "remove", id] => members[index(id)].0 = Removed,
 
         ["kubectl", "etcd-replace", "node", name, ..] => {

@@ -115,6 +115,7 @@ fn observation(members: Vec<MemberObservation>) -> Observation {
         members,
         hash_revision: Some(100),
         contents: None,
+        unfinished_runs: Vec::new(),
         kubernetes: None,
         manifest_folders: Vec::new(),
     }

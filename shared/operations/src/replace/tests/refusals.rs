@@ -132,6 +132,7 @@ fn each_state_is_refused_for_its_own_reason() {
         (
             RefusalId::Nospace,
             ids_after(&|state| {
+                state.observation.access.distribution = Some(model::Distribution::K3s);
                 let alarm = Alarm {
                     member_id: id(1),
                     kind: AlarmKind::NoSpace,

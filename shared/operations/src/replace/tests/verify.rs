@@ -44,11 +44,17 @@ fn only_alarms_of_removed_members_are_stale() {
 }
 
 #[test]
-fn an_alarm_fails_the_verification_but_another_broken_member_does_not() {
+fn a_corrupt_alarm_fails_the_verification_but_other_problems_do_not() {
+    assert!(
+        verification_error(
+            &state_with_alarms(&[(id(1), AlarmKind::NoSpace)]),
+            &options()
+        )
+        .is_none()
+    );
     for alarm in [
         (id(3), AlarmKind::Corrupt),
         (MemberId(0), AlarmKind::Corrupt),
-        (id(1), AlarmKind::NoSpace),
     ] {
         let fault = verification_error(&state_with_alarms(&[alarm]), &options()).unwrap();
         assert!(fault.message().contains("rejects writes"), "{fault}");

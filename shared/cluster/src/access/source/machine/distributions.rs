@@ -59,7 +59,10 @@ pub async fn find_installation(
         detect_env_file(machine, /* distribution */ None, "/etc/default/etcd"),
         detect_env_file(machine, /* distribution */ None, "/etc/etcd/etcd.conf"),
     );
-    with_systemd_unit(machine, detected.or(running).or(debian).or(rpm)).await
+    match with_systemd_unit(machine, detected.or(running).or(debian).or(rpm)).await {
+        None => Box::pin(super::moved_manifests::detect(machine)).await,
+        installation => installation,
+    }
 }
 
 /// Adds the systemd unit to an installation that was found, or finds an installation from its unit.
@@ -103,6 +106,7 @@ async fn with_systemd_unit(
     let files = unit.files().chain(environment_files);
     let config_file = service.config.config_file.as_deref();
     Some(Installation {
+        moved_manifests: Vec::new(),
         unit_files: files.chain(config_file).map(str::to_owned).collect(),
         distribution: installation.and_then(|installation| installation.distribution),
         file: unit.get("FragmentPath").to_owned(),
@@ -120,24 +124,28 @@ async fn detect_kubeadm(machine: &dyn Machine) -> Option<Installation> {
         model::STOPPED_MANIFEST,
     ] {
         let text = machine.read_text(file).await;
-        let Some(config) = text.ok().as_deref().and_then(etcd_config) else {
-            continue;
-        };
-        // kubeadm mounts its `certificatesDir` at the same path in the pod.
-        let ca = config.get("trusted-ca-file");
-        let (directory, ca) = ca
-            .and_then(|ca| ca.rsplit_once('/'))
-            .unwrap_or(("/etc/kubernetes/pki/etcd", "ca.crt"));
-        return Some(Installation {
-            unit_files: Vec::new(),
-            distribution: Some(Distribution::Kubeadm),
-            unit: None,
-            file: file.to_owned(),
-            certificates: Some(client_files(directory, ca, "healthcheck-client")),
-            config,
-        });
+        if let Some(config) = text.ok().as_deref().and_then(etcd_config) {
+            return Some(kubeadm_installation(file, config));
+        }
     }
     None
+}
+
+pub(super) fn kubeadm_installation(file: &str, config: EtcdConfig) -> Installation {
+    // kubeadm mounts its `certificatesDir` at the same path in the pod.
+    let ca = config.get("trusted-ca-file");
+    let (directory, ca) = ca
+        .and_then(|ca| ca.rsplit_once('/'))
+        .unwrap_or(("/etc/kubernetes/pki/etcd", "ca.crt"));
+    Installation {
+        moved_manifests: Vec::new(),
+        unit_files: Vec::new(),
+        distribution: Some(Distribution::Kubeadm),
+        unit: None,
+        file: file.to_owned(),
+        certificates: Some(client_files(directory, ca, "healthcheck-client")),
+        config,
+    }
 }
 
 /// Detects an RKE2 or k3s server that runs etcd.
@@ -178,6 +186,7 @@ async fn detect_rancher(
         None => return None,
     };
     Some(Installation {
+        moved_manifests: Vec::new(),
         unit_files: Vec::new(),
         distribution: Some(distribution),
         file: server.data_path("server/db/etcd/config"),
@@ -200,6 +209,7 @@ async fn detect_env_file(
     }
     let certificates = find_client_files(machine, NO_ROOT, &environment, &config).await;
     (!config.flags.is_empty()).then(|| Installation {
+        moved_manifests: Vec::new(),
         unit_files: Vec::new(),
         distribution,
         unit: None,
@@ -223,6 +233,7 @@ async fn detect_rke1(machine: &dyn Machine) -> Option<Installation> {
     let file = format!("{directory}/kube-etcd-{dashed_ip}.pem");
     let key = format!("{directory}/kube-etcd-{dashed_ip}-key.pem");
     Some(Installation {
+        moved_manifests: Vec::new(),
         unit_files: Vec::new(),
         distribution: Some(Distribution::Rke1),
         unit: None,
@@ -239,6 +250,7 @@ async fn detect_canonical(machine: &dyn Machine) -> Option<Installation> {
     let config = EtcdConfig::from_command(flags.iter().map(String::as_str), []);
     let certificates = find_client_files(machine, NO_ROOT, &[], &config).await;
     (!flags.is_empty()).then(|| Installation {
+        moved_manifests: Vec::new(),
         unit_files: Vec::new(),
         distribution: Some(Distribution::Canonical),
         unit: Some("snap.k8s.etcd.service".to_owned()),
@@ -257,6 +269,7 @@ async fn detect_k0s(machine: &dyn Machine) -> Option<Installation> {
     let listener = "--listen-client-urls=https://127.0.0.1:2379";
     let certificates = client_files("/var/lib/k0s/pki", "etcd/ca.crt", "apiserver-etcd-client");
     Some(Installation {
+        moved_manifests: Vec::new(),
         unit_files: Vec::new(),
         distribution: Some(Distribution::K0s),
         unit: Some("k0scontroller.service".to_owned()),
@@ -282,6 +295,7 @@ async fn from_running_process(
     let manifests = manifests.unwrap_or_default();
     let unit = server.unit.as_ref().filter(|_| is_service(&server));
     Some(Installation {
+        moved_manifests: Vec::new(),
         unit_files: Vec::new(),
         distribution: manifests.iter().find_map(|name| match name.as_str() {
             "etcd-pod.yaml" => Some(Distribution::OpenShift),

@@ -59,6 +59,7 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
         certificates,
         empty_certificates,
         settings_files,
+        moved_manifests: installation.moved_manifests.clone(),
         unit: installation.unit.clone(),
         unchecked_settings: unchecked.map(|reason| reason.to_string()),
         unit_forces_new_cluster: is_unit_understood

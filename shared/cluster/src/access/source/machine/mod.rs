@@ -8,6 +8,7 @@ mod host;
 mod kubelet;
 pub mod logs;
 pub mod manifest_folder;
+mod moved_manifests;
 mod open_database;
 mod process;
 mod process_state;
@@ -20,6 +21,6 @@ mod tests;
 
 pub use distributions::{InstallationSearch, find_installation};
 pub use process::{RunningServer, running_servers};
-pub use raft_state::leader_has_entry;
-pub use storage::{attach_open_storage, attach_storage};
+pub use raft_state::{leader_has_entry, log_has_entry};
+pub use storage::{attach_open_storage, attach_storage, read_storage};
 pub use survey::{Survey, survey};

@@ -52,7 +52,7 @@ pub async fn processes(
         return containers;
     }
 
-    if installation.file == STOPPED_MANIFEST {
+    if installation.file == STOPPED_MANIFEST || !installation.moved_manifests.is_empty() {
         return vec![stopped_static_pod(machine, installation, &pod_logs, &running).await];
     }
     let is_static_pod = installation.manifest_directory().is_some()
@@ -105,7 +105,7 @@ async fn stopped_static_pod(
     let mut pod = ProcessObservation {
         kind: ProcessKind::Pod,
         state: ProcessState::Exited,
-        state_text: format!("Stopped; its manifest is {STOPPED_MANIFEST}"),
+        state_text: format!("Stopped; its manifest is {}", installation.file),
         ..new_process(machine, name, &installation.config, tail)
     };
     if let Some(server) = running.first() {

@@ -62,13 +62,18 @@ pub async fn leader_has_entry(
     let machine = nodes.machine(&leader.seen_on)?;
     let installation = nodes.installation(&leader.seen_on);
     let wal_dir = super::storage::wal_directory(&machine, installation.as_ref(), leader).await?;
-    let names = machine.list(&wal_dir).await.ok()?;
+    log_has_entry(machine.as_ref(), &wal_dir, entry).await
+}
+
+/// Like [`leader_has_entry`], for the write-ahead log in `wal_dir`.
+pub async fn log_has_entry(machine: &dyn Machine, wal_dir: &str, entry: EntryId) -> Option<bool> {
+    let names = machine.list(wal_dir).await.ok()?;
     let name = names.iter().rfind(|name| {
         parse_segment_name(name).is_some_and(|(_, first_index)| first_index <= entry.index)
     })?;
     let segment = format!("{wal_dir}/{name}");
     let segment_bytes = machine.metadata(&segment).await.ok()?.size_bytes;
-    let read = |offset, bytes| read_range(machine.as_ref(), &segment, offset, bytes);
+    let read = |offset, bytes| read_range(machine, &segment, offset, bytes);
     entry.is_in_segment(segment_bytes, read).await
 }
 

@@ -178,16 +178,7 @@ async fn read(
         None => None,
     };
     let member_dir = format!("{data_dir}/member");
-    let default_wal_dir = format!("{member_dir}/wal");
-    let log_dir = wal_dir.as_ref().unwrap_or(&default_wal_dir);
-    let mut facts = StorageFacts {
-        is_empty: is_absent(machine, &format!("{member_dir}/snap/db")).await
-            && is_absent(machine, log_dir).await,
-        identity: read_identity(machine, log_dir).await,
-        data_dir,
-        wal_dir,
-        ..StorageFacts::default()
-    };
+    let mut facts = read_directory(machine, data_dir, wal_dir).await;
     let mut etcd_dirs = Vec::new();
     for path in facts.wal_dir.iter().chain([&member_dir]) {
         etcd_dirs.extend(machine.real_path(path).await);
@@ -201,8 +192,47 @@ async fn read(
     Some(facts)
 }
 
-/// Returns the id of the recovery that has locked a member's data directory.
-pub(super) async fn recovery_run(
+async fn read_directory(
+    machine: &dyn Machine,
+    data_dir: String,
+    wal_dir: Option<String>,
+) -> StorageFacts {
+    let log_dir = &wal_dir
+        .clone()
+        .unwrap_or_else(|| format!("{data_dir}/member/wal"));
+    StorageFacts {
+        is_empty: is_absent(machine, &format!("{data_dir}/member/snap/db")).await
+            && is_absent(machine, log_dir).await,
+        identity: read_identity(machine, log_dir).await,
+        data_dir,
+        wal_dir,
+        ..StorageFacts::default()
+    }
+}
+
+/// Reads the identity and the raft state in a data directory whose path on `machine` is known.
+pub async fn read_storage(
+    machine: &dyn Machine,
+    data_dir: String,
+    wal_dir: Option<String>,
+) -> StorageFacts {
+    let mut facts = read_directory(machine, data_dir, wal_dir).await;
+    facts.raft = Box::pin(super::raft_state::read(machine, &facts)).await;
+    facts
+}
+
+/// Reads the data directory that the manifest of a kubeadm installation mounts.
+pub(super) async fn read_mounted_directory(
+    machine: &dyn Machine,
+    installation: &Installation,
+) -> Option<StorageFacts> {
+    let context = pod_context(machine, installation).await?;
+    let on_node = |flag| context.host_path(installation.config.get(flag)?);
+    Some(read_directory(machine, on_node("data-dir")?, on_node("wal-dir")).await)
+}
+
+/// Returns the id of the run that has locked a member's data directory.
+pub(super) async fn locking_run(
     machine: &Arc<dyn Machine>,
     process: &ProcessObservation,
 ) -> Option<String> {
@@ -217,9 +247,7 @@ pub(super) async fn recovery_run(
     let path = format!("{data_dir}/{}", StorageFacts::LOCK_FILE);
     let text = machine.as_ref().read_text(&path).await.ok()?;
     let lock: Value = serde_json::from_str(&text).ok()?;
-    let run = lock["run"].as_str()?;
-    // Other operations write the same lock file, so accept only a recovery's run id.
-    base::stamp::of_recovery(run).map(|_| run.to_owned())
+    lock["run"].as_str().map(str::to_owned)
 }
 
 async fn read_identity(machine: &dyn Machine, wal_dir: &str) -> Option<WalIdentity> {

@@ -31,7 +31,7 @@ pub struct Survey {
 }
 
 /// Finds the machine's etcd processes, and adds what the node shows about each: host facts, a
-/// database that was deleted or renamed while open ("displaced"), storage and a recovery's lock.
+/// database that was deleted or renamed while open ("displaced"), storage and a run's lock.
 pub async fn survey(
     machine: &Arc<dyn Machine>,
     installation: Option<&Installation>,
@@ -60,9 +60,13 @@ pub async fn survey(
         if storage::may_have_fault(process) {
             storage::attach_storage(machine, installation, process, call_timeout).await;
         }
-        let read = storage::recovery_run(machine, process);
+        let read = storage::locking_run(machine, process);
         if let Ok(Some(run)) = timeout(call_timeout, read).await {
-            process.host.get_or_insert_default().recovery_run = Some(run);
+            let host = process.host.get_or_insert_default();
+            match base::stamp::of_recovery(&run) {
+                Some(_) => host.recovery_run = Some(run),
+                None => host.other_run = Some(run),
+            }
         }
     });
     futures_util::future::join_all(reads).await;

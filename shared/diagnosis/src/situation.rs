@@ -1,0 +1,210 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Describes a cluster to the planner.
+
+use model::{Distribution, ProcessKind, ProcessState, RunState};
+use planner::{
+    Activity, Command, Effect, Member, MemberIndex, OpenRun, Operation, Quorum, Refusal, Remedy,
+    Situation, StepKind, precautions_for_repair,
+};
+
+use crate::view::{ClusterView, MemberView};
+
+impl ClusterView<'_> {
+    pub(crate) fn situation(&self) -> Situation {
+        let members = self.members.iter().map(|member| Member {
+            name: member.label().to_owned(),
+            is_voter: member.is_voter(),
+            activity: self.activity(member),
+            safety: self.start_safety(member),
+            start: self.start_command(member),
+            stop: member
+                .observed
+                .process
+                .as_ref()
+                .and_then(|it| Some(self.commands().stop_command(it)?.into())),
+        });
+        let quorum = match self.may_start_members() {
+            true => Quorum::Holds {
+                tolerance: self.quorum.tolerance,
+            },
+            false if self.quorum_is_lost() => Quorum::Lost,
+            false => Quorum::Unconfirmed,
+        };
+        Situation {
+            members: members.collect(),
+            quorum,
+            has_diverged: self.has_diverged(),
+            open_runs: self.open_runs(),
+            check_again: self.commands().health_command(),
+            compare_files: self.recover_dry_run_command(),
+        }
+    }
+
+    pub(crate) fn index_of(&self, member: &MemberView<'_>) -> Option<MemberIndex> {
+        let mut members = self.members.iter();
+        members
+            .position(|it| std::ptr::eq(it.observed, member.observed))
+            .map(MemberIndex)
+    }
+
+    /// Declares that a remedy has `effect` on these members.
+    pub(crate) fn effects<'v, 'm: 'v>(
+        &self,
+        effect: Effect,
+        members: impl IntoIterator<Item = &'v MemberView<'m>>,
+    ) -> Vec<(MemberIndex, Effect)> {
+        members
+            .into_iter()
+            .filter_map(|it| Some((self.index_of(it)?, effect)))
+            .collect()
+    }
+
+    /// Declares that a procedure cures these members, which also lets every silent member reach them.
+    pub(crate) fn cure_effects<'v, 'm: 'v>(
+        &self,
+        members: impl IntoIterator<Item = &'v MemberView<'m>>,
+    ) -> Vec<(MemberIndex, Effect)> {
+        let mut effects = self.effects(
+            Effect::Cure,
+            members.into_iter().filter(|it| !it.health.is_healthy()),
+        );
+        if !effects.is_empty() {
+            effects.extend(self.effects(
+                Effect::Expose,
+                self.members.iter().filter(|it| !it.observed.answered()),
+            ));
+        }
+        effects
+    }
+
+    pub fn activity(&self, member: &MemberView<'_>) -> Activity {
+        // A kubelet starts the pod again for as long as it has the manifest.
+        let process = member.observed.process.as_ref();
+        let has_supervisor =
+            process.is_some_and(|it| it.is_kubelet_managed() && !it.has_stopped_manifest());
+        match member.process_state() {
+            _ if member.health.is_healthy() => Activity::Serving,
+            _ if member.answers_as_listed => Activity::Waiting,
+            _ if !member.observed.answered() && self.is_crash_looping(member) => {
+                Activity::Restarting
+            }
+            _ if self.waits_for_quorum(member) => Activity::Waiting,
+            ProcessState::Running => Activity::Silent,
+            ProcessState::Paused => Activity::Paused,
+            ProcessState::Exited | ProcessState::Created if !has_supervisor => Activity::Stopped,
+            ProcessState::Exited | ProcessState::Created | ProcessState::Restarting => {
+                Activity::Restarting
+            }
+            ProcessState::Unknown => Activity::Unknown,
+        }
+    }
+
+    /// Returns our `restart` command if it can manage the member.
+    pub(crate) fn restart_command(&self, member: &MemberView<'_>) -> Option<Command> {
+        let (process, distribution) = (
+            member.observed.process.as_ref()?,
+            self.observation.distribution(),
+        );
+        let is_unit_understood = member.host().is_some_and(|it| {
+            it.unit_forces_new_cluster.is_some() || it.unchecked_settings.is_some()
+        });
+        let is_manageable = (process.kind == ProcessKind::DockerContainer
+            && !process.is_kubelet_managed())
+            || process.has_kubeadm_manifest()
+            || (self.is_plain_service(member) && is_unit_understood)
+            || (distribution.is_some_and(Distribution::joins_automatically)
+                && member.is_seen_on_node());
+        let members = vec![member.cli_name()];
+        is_manageable
+            .then(|| Command::run(Operation::Restart { members }, &self.node_access(member)))
+    }
+
+    /// Returns the command that starts or unpauses the member. It says nothing about whether that is safe.
+    pub fn start_command(&self, member: &MemberView<'_>) -> Option<Command> {
+        let process = member.observed.process.as_ref()?;
+        self.restart_command(member)
+            .or_else(|| Some(self.commands().start_unit_command(process)?.into()))
+    }
+
+    /// Returns a start that a refusal or a choice may print: it checks the member itself, or is known to be safe.
+    pub(crate) fn safe_start_command(&self, member: &MemberView<'_>) -> Option<Command> {
+        let (safety, command) = (self.start_safety(member), self.start_command(member)?);
+        let is_checked = command.operation().is_some() && safety.hazard().is_none();
+        (safety.is_safe() || is_checked).then_some(command)
+    }
+
+    /// Puts the planner's precautions before a refusal's advice to repair the member's node.
+    pub fn with_repair_precaution(&self, member: &MemberView<'_>, mut refusal: Refusal) -> Refusal {
+        if let Some(index) = self.index_of(member) {
+            let precautions = precautions_for_repair(&self.situation(), index);
+            refusal.remedy.insert_str(0, &precautions.text);
+            refusal.commands.splice(..0, precautions.commands);
+        }
+        refusal
+    }
+
+    /// The runs in this machine's journals, and then those that only their locks on the nodes show.
+    fn open_runs(&self) -> Vec<OpenRun> {
+        let (local, recovery) = (
+            &self.observation.unfinished_runs,
+            self.observation.unfinished_recovery(),
+        );
+        let resume = |text: String, run| Remedy::new(text, [self.commands().resume_command(run)]);
+        let mut runs = Vec::from_iter(local.iter().map(|run| {
+            let title = &run.title;
+            let interrupted = resume(
+                format!("Resume {title}, which is not finished. Do not start any member yourself."),
+                &run.id,
+            );
+            let (kind, remedy) = match run.state {
+                RunState::Interrupted => (StepKind::Automatic, interrupted),
+                RunState::AwaitsOperator => (StepKind::Decision, interrupted),
+                RunState::Running => {
+                    let text = format!("Wait for {title}, which is still running.");
+                    (
+                        StepKind::Manual,
+                        Remedy::new(text, [self.commands().health_command()]),
+                    )
+                }
+            };
+            let mut members = self.members.iter();
+            OpenRun {
+                remedy,
+                kind,
+                member: members
+                    .position(|it| Some(it.cli_name()) == run.member)
+                    .map(MemberIndex),
+                is_exclusive: recovery == Some(&run.id),
+            }
+        }));
+
+        let of_members = self
+            .members
+            .iter()
+            .filter_map(|it| Some((it.host()?.other_run.as_deref()?, self.index_of(it))));
+        let locks = recovery
+            .map(|run| (run, None))
+            .into_iter()
+            .chain(of_members);
+        for (run, member) in locks.filter(|(run, _)| local.iter().all(|it| it.id != *run)) {
+            let what = if member.is_some() {
+                "An operation on this member"
+            } else {
+                "A recovery"
+            };
+            let text = format!(
+                "{what} is not finished. Unless it is still running, resume it on the machine that started it. \
+                 Do not start any member yourself."
+            );
+            let (remedy, is_exclusive) = (resume(text, run), member.is_none());
+            runs.push(OpenRun {
+                remedy,
+                kind: StepKind::Decision,
+                member,
+                is_exclusive,
+            });
+        }
+        runs
+    }
+}

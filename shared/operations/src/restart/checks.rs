@@ -1,0 +1,124 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Checks a member's files and settings just before it is started or restarted.
+
+use diagnosis::view::{ClusterView, FileComparison, Target};
+use engine::{Context, Failure, refuse};
+use model::{Observation, WalIdentity};
+use node::view::NodeView;
+use planner::{Refusal, RefusalId};
+
+use super::files::add_node_facts;
+use crate::abandon::lock_file_refusal;
+use crate::member::refusals::certificate::validity_problem;
+use crate::nodes::ReachedNode;
+use crate::recover::Recovery;
+
+/// What the files of all members show while there is no quorum.
+pub(crate) struct Comparison {
+    pub files: FileComparison,
+    /// How many more members must run for a quorum.
+    pub missing_votes: usize,
+}
+
+/// Refuses unless the member is safe to start, and returns the state of its node. Without a quorum, this
+/// fills in `comparison` if the caller has none.
+pub(crate) async fn check_start(
+    context: &Context,
+    mut observation: Observation,
+    target: &Target,
+    node: &ReachedNode,
+    comparison: &mut Option<Comparison>,
+) -> Result<NodeView, Failure> {
+    node.manager.clear_cache();
+    let node_view = node.manager.observe().await?;
+    if let Some(holder) = &node_view.lock {
+        return refuse(lock_file_refusal(holder, &node_view, &context.options));
+    }
+
+    let position = add_node_facts(context, &mut observation, target, node, &node_view).await;
+    let mut view = ClusterView::new(&observation);
+    let mut members = view.members.iter();
+    let Some(member) = members
+        .find(|it| std::ptr::eq(it.observed, &observation.members[position]))
+        .cloned()
+    else {
+        return Err(Failure::failed(format!("{} was not observed", target.name)));
+    };
+    if comparison.is_none() && !view.may_start_members() && !view.start_safety(&member).is_safe() {
+        *comparison = Some(Box::pin(Recovery::compare_files(context)).await?);
+    }
+    if let Some(comparison) = comparison {
+        view.comparison.clone_from(&comparison.files);
+    }
+    let refusals = Vec::from_iter(view.start_refusal(&member));
+    Failure::check_refusals(context.options.mark_overridden(refusals))?;
+
+    // A running member may have other files open than those with which it would start.
+    let running = member.observed.header().map(|it| WalIdentity {
+        member: it.member_id,
+        cluster: it.cluster_id,
+    });
+    if running.is_some() && running != node_view.data.identity && !node_view.data.in_container_layer
+    {
+        let why = match node_view.obstacles.first() {
+            Some(obstacle) => obstacle.sentence.clone(),
+            None => format!(
+                "its write-ahead log was not found in \"{}\"",
+                node_view.data.data_dir
+            ),
+        };
+        return refuse(unsafe_restart(&view, target, &why));
+    }
+    Ok(node_view)
+}
+
+/// Refuses to restart a running member that would not come back as it is now.
+pub(crate) async fn check_return(
+    view: &ClusterView<'_>,
+    target: &Target,
+    node: &ReachedNode,
+    node_view: &NodeView,
+) -> Result<(), Failure> {
+    // A member with an expired certificate keeps its connections, but cannot reconnect after a restart.
+    // RKE2 and k3s renew theirs when they start.
+    let mut certificates = node_view
+        .data
+        .certificates
+        .iter()
+        .filter(|_| !node_view.joins_itself);
+    if let Some(fault) = certificates.find_map(|it| validity_problem(it, target, view.now())) {
+        return refuse(unsafe_restart(view, target, &fault));
+    }
+    let Some(member) = view.member_of(target).filter(|it| it.observed.answered()) else {
+        return Ok(());
+    };
+    if let Some((running, installed)) = member.observed.version().zip(node_view.etcd_version)
+        && running.minor_pair() != installed.minor_pair()
+    {
+        let why = format!("it runs etcd {running}, but would start with {installed}");
+        return refuse(unsafe_restart(view, target, &why));
+    }
+    // Matching ids do not prove that etcd uses this database, because it may be a restored copy.
+    if node.manager.is_database_unused().await? {
+        let why = format!(
+            "it is not using the database in \"{}\"",
+            node_view.data.data_dir
+        );
+        let remedy = "Do not restart it. If its data was deleted or moved while it was running, \
+    save a snapshot, and replace the member with `--even-if-healthy`."
+            .to_owned();
+        return refuse(Refusal {
+            remedy,
+            ..unsafe_restart(view, target, &why)
+        });
+    }
+    Ok(())
+}
+
+pub(super) fn unsafe_restart(view: &ClusterView<'_>, target: &Target, why: &str) -> Refusal {
+    let sentence = format!("{} cannot be restarted safely: {why}", target.name);
+    let remedy = "Correct that first, and do not restart it until then.";
+    Refusal::new(RefusalId::StartUnsafe, sentence, remedy)
+        .with_commands([view.commands().health_command()])
+}

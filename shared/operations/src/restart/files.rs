@@ -1,0 +1,123 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Completes an observation with what the member manager shows, because a health check reads files only over ssh.
+
+use std::sync::Arc;
+
+use cluster::access::{log_has_entry, read_storage};
+use diagnosis::view::{ClusterView, Target};
+use engine::Context;
+use etcd_files::EntryId;
+use machine::Machine;
+use model::{MemberObservation, Observation, Probe, ProcessKind, ProcessObservation, ProcessState};
+use node::view::NodeView;
+
+use crate::nodes::{self, ReachedNode};
+
+/// Adds the target's files and its next settings to `observation`, and returns its position there.
+pub(super) async fn add_node_facts(
+    context: &Context,
+    observation: &mut Observation,
+    target: &Target,
+    node: &ReachedNode,
+    node_view: &NodeView,
+) -> usize {
+    let view = ClusterView::new(observation);
+    let observed = view.member_of(target).map(|it| it.observed);
+    let position = observation
+        .members
+        .iter()
+        .position(|it| observed.is_some_and(|own| std::ptr::eq(own, it)));
+    let mut member = observed.cloned().unwrap_or_else(|| MemberObservation {
+        label: target.name.clone(),
+        ..MemberObservation::default()
+    });
+    let needs_files = !member.answered();
+    let host = member
+        .process
+        .get_or_insert_with(|| absent_process(node_view))
+        .host
+        .get_or_insert_default();
+    if node_view.settings.is_true("force-new-cluster") {
+        host.unit_forces_new_cluster = Some(true);
+    }
+    if needs_files
+        && host.storage.as_ref().is_none_or(|it| it.raft.is_none())
+        && let Some(machine) = machine_with_data(node, node_view).await
+    {
+        let (data_dir, wal_dir) = (
+            node_view.data.data_dir.clone(),
+            node_view.data.wal_dir.clone(),
+        );
+        host.storage = Some(read_storage(machine.as_ref(), data_dir, wal_dir).await);
+    }
+    if let Some(raft) = host.storage.as_mut().and_then(|it| it.raft.as_mut())
+        && let Some(entry) = raft
+            .last_committed
+            .filter(|_| needs_files && raft.is_in_leader_log.is_none())
+    {
+        raft.is_in_leader_log = leader_has_entry(context, &view, entry).await;
+    }
+
+    match position {
+        Some(position) => observation.members[position] = member,
+        None => observation.members.push(member),
+    }
+    position.unwrap_or(observation.members.len() - 1)
+}
+
+/// Returns the machine on which the paths in `node_view` lead to the member's files.
+async fn machine_with_data(node: &ReachedNode, node_view: &NodeView) -> Option<Arc<dyn Machine>> {
+    if node_view.data.in_container_layer {
+        return None;
+    }
+    node.manager
+        .helper_container()
+        .await
+        .ok()?
+        .or_else(|| node.machine.clone())
+}
+
+async fn leader_has_entry(
+    context: &Context,
+    view: &ClusterView<'_>,
+    entry: EntryId,
+) -> Option<bool> {
+    let leader = nodes::resolve_member(view.current_leader()?);
+    let request = nodes::open_request(context, view.observation, &leader);
+    let node = nodes::try_open(context, &request, /* may_use_pod */ false)
+        .await
+        .ok()??;
+    let node_view = node.manager.observe().await.ok()?;
+    let machine = machine_with_data(&node, &node_view).await?;
+    let data = node_view.data;
+    let wal_dir = data
+        .wal_dir
+        .unwrap_or_else(|| format!("{}/member/wal", data.data_dir));
+    log_has_entry(machine.as_ref(), &wal_dir, entry).await
+}
+
+/// Describes a member whose container an interrupted run has renamed, so that no observation shows it.
+fn absent_process(node_view: &NodeView) -> ProcessObservation {
+    ProcessObservation {
+        kind: ProcessKind::DockerContainer,
+        name: node_view.place.clone(),
+        id: None,
+        seen_on: String::new(),
+        node: None,
+        image: None,
+        state: ProcessState::Exited,
+        state_text: node_view.runtime_text.clone(),
+        exit_code: None,
+        oom_killed: false,
+        restart_count: None,
+        started_at: None,
+        finished_at: None,
+        error: None,
+        restart_policy: None,
+        config: node_view.settings.clone(),
+        log: Probe::NotTried,
+        pod: None,
+        host: None,
+    }
+}

@@ -1,0 +1,443 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Selects the members of a restart, checks them, and lists the steps.
+
+use async_trait::async_trait;
+use base::error::ShownError;
+use diagnosis::blockers::Candidate;
+use diagnosis::view::{ClusterView, MemberView, Target, labels};
+use engine::journal::{Outcome, Run};
+use engine::{
+    Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary, refuse, target,
+};
+use model::Observation;
+use node::view::NodeView;
+use planner::{Activity, Refusal, RefusalId};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::checks::{Comparison, check_return, check_start, unsafe_restart};
+use super::steps::{Start, Verify, Wait};
+use crate::nodes::{self, ReachedNode, obstacle_refusal};
+use crate::steps::ClusterOperation;
+
+const FILE: &str = "restart.json";
+
+/// The obstacles on a node that also prevent a start. The others only prevent a change of data or settings.
+const OBSTACLES: [RefusalId; 8] = [
+    RefusalId::AutoRemove,
+    RefusalId::ExtraManifest,
+    RefusalId::ManifestEdited,
+    RefusalId::ManifestFolder,
+    RefusalId::ManifestInvalid,
+    RefusalId::NodeNotReady,
+    RefusalId::NotOursToChange,
+    RefusalId::UnitNotUnderstood,
+];
+
+/// The members of a run, in order. The journal shows which of them are done.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Record {
+    /// The members that were not running.
+    pub start: Vec<Target>,
+    pub restart: Vec<Target>,
+}
+
+pub struct Restart {
+    pub(super) context: Context,
+    pub(super) observation: Observation,
+    pub(super) record: Record,
+    pub(super) comparison: Option<Comparison>,
+    /// Whether this process has started a member.
+    pub(super) has_started: bool,
+    refusals: Vec<Refusal>,
+}
+
+impl Restart {
+    /// Plans the restart of the named members, or else of all.
+    pub async fn open(environment: Environment, names: &[String]) -> Result<Self, ShownError> {
+        let cluster = environment.cluster().without_helper_pod();
+        let observation = cluster.observe_fully().await?;
+        let view = ClusterView::new(&observation);
+        let record = select(&view, names)?;
+        let mut run = Run::new(Kind::Restart, "restart");
+        run.cluster = view
+            .answering_cluster()
+            .map(|id| id.to_string())
+            .unwrap_or_default();
+        if let [only] = &Vec::from_iter(record.members())[..] {
+            run.member.clone_from(&only.name);
+        }
+
+        // The lock of an interrupted run would block a new one.
+        for earlier in environment.unfinished_runs(Kind::Restart)? {
+            let has_same_members = |it: Record| {
+                it.members().count() == record.members().count()
+                    && it.members().all(|it| record.members().any(|own| own == it))
+            };
+            if earlier.cluster == run.cluster && earlier.read_json(FILE).is_ok_and(has_same_members)
+            {
+                return Self::reopen(environment, &earlier).await;
+            }
+        }
+        let mut restart = Self::new(environment.context(cluster, run), observation, record);
+        restart.check_all().await?;
+        Ok(restart)
+    }
+
+    pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
+        let cluster = environment.cluster().without_helper_pod();
+        let observation = cluster.observe_fully().await?;
+        Ok(Self::new(
+            environment.context(cluster, run.clone()),
+            observation,
+            run.read_json(FILE)?,
+        ))
+    }
+
+    fn new(mut context: Context, observation: Observation, record: Record) -> Self {
+        context.set_peers(&observation, &Target::default());
+        Self {
+            context,
+            observation,
+            record,
+            comparison: None,
+            has_started: false,
+            refusals: Vec::new(),
+        }
+    }
+
+    pub(super) fn view(&self) -> ClusterView<'_> {
+        ClusterView::new(&self.observation)
+    }
+
+    /// Checks every member before the first change, so that none is restarted if another cannot be.
+    async fn check_all(&mut self) -> Result<(), ShownError> {
+        let view = ClusterView::new(&self.observation);
+        self.refusals.extend(view.access_refusal());
+        // The starts change what the quorum allows, so later restarts are checked when their turn comes.
+        let first = self
+            .record
+            .restart
+            .first()
+            .filter(|_| self.record.start.is_empty());
+        self.refusals
+            .extend(first.and_then(|it| view.interruption_blocker(view.member_of(it)?)));
+        let holder = match self.context.cluster.etcdctl() {
+            None => self
+                .context
+                .cluster
+                .lock_holder(&self.observation)
+                .await
+                .unwrap_or_default(),
+            Some(_) => None,
+        };
+        self.refusals.extend(holder.map(|it| it.refusal()));
+        for target in Vec::from_iter(self.record.members().cloned()) {
+            match self.check_member(&target).await {
+                // If no member responds, only the files show which cluster this is.
+                Ok((_, node_view)) if self.context.run().cluster.is_empty() => {
+                    self.context
+                        .run_mut()
+                        .cluster
+                        .extend(node_view.data.identity.map(|it| it.cluster.to_string()));
+                }
+                Ok(_) => {}
+                Err(Failure::Refused(refusals)) => self.refusals.extend(refusals),
+                Err(failure) => return Err(failure.into_error()),
+            }
+        }
+        self.refusals.dedup();
+        Ok(())
+    }
+
+    pub(super) async fn open_node(&self, target: &Target) -> Result<ReachedNode, Failure> {
+        let view = self.view();
+        let process = view
+            .member_of(target)
+            .and_then(|it| it.observed.process.clone());
+        let resolved = target::ResolvedTarget {
+            target: target.clone(),
+            process,
+        };
+        let request = nodes::open_request(&self.context, &self.observation, &resolved);
+        if let Some(node) =
+            nodes::try_open(&self.context, &request, /* may_use_pod */ false).await?
+        {
+            return Ok(node);
+        }
+        let sentence = format!(
+            "no Docker container, kubeadm pod or systemd service of {} was reached",
+            target.name
+        );
+        let remedy = "Reach its node with `--ssh USER@ADDRESS` or `--docker-host URL`. If a distribution manages etcd, use its tools.";
+        refuse(
+            Refusal::new(RefusalId::NodeUnreachable, sentence, remedy)
+                .with_commands([view.commands().health_command()]),
+        )
+    }
+
+    pub(super) async fn check_member(
+        &mut self,
+        target: &Target,
+    ) -> Result<(ReachedNode, NodeView), Failure> {
+        let checked = self.check_node(target).await;
+        checked.map_err(|failure| self.with_manual_start(target, failure))
+    }
+
+    async fn check_node(&mut self, target: &Target) -> Result<(ReachedNode, NodeView), Failure> {
+        let node = self.open_node(target).await?;
+        let node_view = check_start(
+            &self.context,
+            self.observation.clone(),
+            target,
+            &node,
+            &mut self.comparison,
+        )
+        .await?;
+        let obstacles = node_view
+            .obstacles
+            .iter()
+            .filter(|it| OBSTACLES.contains(&it.refusal));
+        Failure::check_refusals(obstacles.map(obstacle_refusal).collect())?;
+
+        let view = self.view();
+        if view
+            .member_of(target)
+            .is_some_and(|it| is_running(&view, it))
+        {
+            check_return(&view, target, &node, &node_view).await?;
+        }
+        // A manifest that was found elsewhere may be a backup from before an upgrade.
+        let moved = view
+            .member_of(target)
+            .and_then(|it| it.observed.process.as_ref()?.moved_manifests().first());
+        let oldest = view
+            .responding_members()
+            .filter_map(|it| it.observed.version())
+            .min();
+        if let Some((manifest, (installed, oldest))) = moved.zip(node_view.etcd_version.zip(oldest))
+            && installed.minor_pair() < oldest.minor_pair()
+        {
+            let why = format!(
+                "{:?} has etcd {installed}, but the cluster runs {oldest}",
+                manifest.path
+            );
+            return refuse(unsafe_restart(&view, target, &why));
+        }
+        Ok((node, node_view))
+    }
+
+    /// Prints systemd's own command for a unit that cannot be managed, if the member's files allow a start.
+    fn with_manual_start(&self, target: &Target, mut failure: Failure) -> Failure {
+        let view = self.view();
+        if let Failure::Refused(refusals) = &mut failure
+            && let [refusal] = &mut refusals[..]
+            && refusal.id == RefusalId::UnitNotUnderstood
+            && let Some(member) = view
+                .member_of(target)
+                .filter(|it| !is_running(&view, it) && view.start_safety(it).is_safe())
+            && let Some(start) = member
+                .observed
+                .process
+                .as_ref()
+                .and_then(|it| view.commands().start_unit_command(it))
+        {
+            "Its files fit the cluster. If the unit does not change them or etcd's flags, start it yourself.".clone_into(&mut refusal.remedy);
+            refusal.commands = vec![start.into()];
+        }
+        failure
+    }
+}
+
+impl Record {
+    fn members(&self) -> impl Iterator<Item = &Target> {
+        self.start.iter().chain(&self.restart)
+    }
+
+    fn names(&self) -> Vec<&str> {
+        self.members().map(|it| it.name.as_str()).collect()
+    }
+}
+
+pub(super) fn is_running(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+    !matches!(
+        view.activity(member),
+        Activity::Stopped | Activity::Paused | Activity::Restarting
+    )
+}
+
+fn select(view: &ClusterView<'_>, names: &[String]) -> Result<Record, ShownError> {
+    let mut members = Vec::from_iter(view.listed().map(|(_, it)| it).filter(|_| names.is_empty()));
+    let hint = format!("List the members:\n  {}", view.commands().health_command());
+    for name in names {
+        let target = target::find(view.observation, name, /* is_node */ false)?.target;
+        let unknown = || {
+            ShownError::usage(format!("\"{name}\" is not a member of this cluster"))
+                .with_hint(&hint)
+        };
+        let member = view.member_of(&target).ok_or_else(unknown)?;
+        if !members.iter().any(|it| std::ptr::eq(*it, member)) {
+            members.push(member);
+        }
+    }
+    if members.is_empty() {
+        return Err(ShownError::unknown("the member list could not be read").with_hint(hint));
+    }
+    // Restarting an unhealthy member takes no working one away, and the leader goes last.
+    members.sort_by_key(|it| (it.health.is_healthy(), it.leader() == Some(it.id())));
+    let (running, down): (Vec<_>, Vec<_>) =
+        members.into_iter().partition(|it| is_running(view, it));
+    let [start, restart] =
+        [down, running].map(|it| it.into_iter().map(MemberView::target).collect());
+    Ok(Record { start, restart })
+}
+
+#[async_trait(?Send)]
+impl Operation for Restart {
+    fn context(&self) -> &Context {
+        &self.context
+    }
+
+    fn context_mut(&mut self) -> &mut Context {
+        &mut self.context
+    }
+
+    fn summary(&self) -> Summary {
+        let (view, names) = (self.view(), self.record.names());
+        let verb = if self.record.restart.is_empty() {
+            "start"
+        } else {
+            "restart"
+        };
+        let mut notes = Vec::new();
+        if !self.record.restart.is_empty() && view.quorum.voters <= 2 {
+            notes.push("With fewer than three voting members, the cluster is unavailable during a restart.".to_owned());
+        }
+        let processes = self
+            .record
+            .start
+            .iter()
+            .filter_map(|it| view.member_of(it)?.observed.process.as_ref());
+        for process in processes.filter(|it| it.has_stopped_manifest()) {
+            let path = process
+                .moved_manifests()
+                .first()
+                .map_or(model::STOPPED_MANIFEST, |it| &it.path);
+            notes.push(format!(
+                "On {}, this gives {path:?} to the kubelet, and restarts the kubelet.",
+                process.seen_on
+            ));
+        }
+        Summary {
+            schema: "kubectl-etcd/restart-plan/v1",
+            cluster_id: view.answering_cluster(),
+            title: match self.refusals.is_empty() {
+                true => format!("{verb} {}", names.join(", ")),
+                false => String::new(),
+            },
+            confirmation: if let [only] = names[..] { only } else { verb }.to_owned(),
+            facts: vec![("snapshot", "none, because no data is changed".to_owned())],
+            details: json!({ "members": names }),
+            notes,
+            refusals: self.refusals.clone(),
+            ..Summary::default()
+        }
+    }
+
+    fn steps(&self) -> Steps<Self> {
+        let mut steps: Steps<Self> = Vec::new();
+        // Without a quorum, no member becomes healthy before enough others have started.
+        for target in &self.record.start {
+            steps.push(Box::new(Start {
+                id: StepId::Start,
+                target: target.clone(),
+            }));
+        }
+        for target in &self.record.start {
+            steps.push(Box::new(Wait(target.clone())));
+        }
+        for target in &self.record.restart {
+            steps.push(Box::new(Start {
+                id: StepId::Restart,
+                target: target.clone(),
+            }));
+            steps.push(Box::new(Wait(target.clone())));
+        }
+        steps.push(Box::new(Verify));
+        steps
+    }
+
+    fn checkpoint(&mut self, next: StepId) -> Result<(), ShownError> {
+        match next {
+            StepId::Observe => Ok(self.context.journal()?.save_json(FILE, &self.record)?),
+            _ => Ok(()),
+        }
+    }
+
+    fn can_roll_back(&self) -> bool {
+        true
+    }
+
+    /// A restart cannot be undone, so this only closes the run.
+    async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
+        // The lock expires by itself if this fails.
+        let _ = self.context.release_etcd_lock().await;
+        let health = self.context.options.health_command();
+        let sentence = format!(
+            "the run is closed, and no member was started or stopped. Check the cluster:\n  {health}"
+        );
+        Ok((Outcome::ClosedIncomplete, sentence))
+    }
+
+    async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
+        Ok(Some(match self.context.run().done.is_empty() {
+            true => Outcome::Refused,
+            false => Outcome::ClosedIncomplete,
+        }))
+    }
+
+    fn report(&self) -> Result<Report, ShownError> {
+        let (view, names) = (self.view(), self.record.names());
+        let mut report = Report::new(
+            &self.context,
+            "kubectl-etcd/restart-report/v1",
+            Outcome::Restarted,
+        );
+        report.subject = names.join(", ");
+        report.result = match view.quorum.healthy_voters {
+            0 => "there is no quorum until more members run".to_owned(),
+            healthy => format!(
+                "{healthy} of {} voting members are healthy",
+                view.quorum.voters
+            ),
+        };
+        report.details = json!({ "members": names, "healthy_voters": view.quorum.healthy_voters });
+        let down = labels(view.voters().filter(|it| !it.health.is_healthy()));
+        if !down.is_empty() && self.context.options.choices.repair.is_none() {
+            report.next.push(format!(
+                "These members are not healthy: {down}. Check the cluster:\n  {}",
+                view.commands().health_command()
+            ));
+        }
+        Ok(report)
+    }
+}
+
+#[async_trait(?Send)]
+impl ClusterOperation for Restart {
+    fn candidate(&self) -> Candidate<'_> {
+        Candidate::new(self.view(), Target::default())
+    }
+
+    fn refusals(&self) -> Vec<Refusal> {
+        self.refusals.clone()
+    }
+
+    async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure> {
+        self.observation = self.context.cluster.observe_members(with_hashes).await?;
+        self.context
+            .set_peers(&self.observation, &Target::default());
+        Ok(())
+    }
+}

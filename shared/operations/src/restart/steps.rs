@@ -1,0 +1,252 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The steps of a restart.
+
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use diagnosis::view::Target;
+use engine::{Failure, Step, StepId, StepText, refuse};
+use jiff::{SignedDuration, Timestamp};
+use node::view::RuntimeState;
+use planner::{Refusal, RefusalId};
+
+use super::operation::{Restart, is_running};
+use super::wait::{CrashWatch, wait_for_api_server};
+use crate::nodes::check_other_locks;
+use crate::steps::{ClusterOperation as _, MoveLeader};
+
+/// An older observation is repeated before a start, because the user may have been slow to confirm.
+const MAX_OBSERVATION_AGE: SignedDuration = SignedDuration::from_secs(2);
+/// How long the other members may take to settle after the previous restart.
+const SETTLE_SECONDS: u32 = 15;
+/// A member cannot catch up without a quorum, so waiting for all of `--wait` would only prolong the outage.
+const QUORUM_DEADLINE: Duration = Duration::from_secs(180);
+
+/// Starts a member that was not running ([`StepId::Start`]), or restarts one that was.
+pub(super) struct Start {
+    pub id: StepId,
+    pub target: Target,
+}
+
+#[async_trait(?Send)]
+impl Step<Restart> for Start {
+    fn id(&self) -> StepId {
+        self.id
+    }
+
+    fn member(&self) -> Option<String> {
+        Some(self.target.name.clone())
+    }
+
+    fn is_done(&self, restart: &Restart) -> bool {
+        restart
+            .context
+            .run()
+            .done
+            .contains(&(self.id, self.member()))
+    }
+
+    fn describe(&self, _: &Restart) -> StepText {
+        let name = &self.target.name;
+        let effect = match self.id {
+            StepId::Start => format!("Check the files of {name} again, and start or unpause it."),
+            _ => format!(
+                "Check the files of {name} and the quorum again, move the leadership away, and restart it."
+            ),
+        };
+        StepText::new(effect, [])
+    }
+
+    async fn run(&self, restart: &mut Restart) -> Result<(), Failure> {
+        restart.refresh().await?;
+        let (node, node_view) = restart.check_member(&self.target).await?;
+        let is_running =
+            node_view.runtime == RuntimeState::Running || restart.is_running(&self.target);
+        if is_running && self.id == StepId::Start {
+            // Someone else has started it, or an interrupted process of this run.
+            return Ok(());
+        }
+        restart.lock().await?;
+        if is_running {
+            restart.check_interruption(&self.target).await?;
+            let transfer = MoveLeader {
+                from: restart.view().member_of(&self.target).map(|it| it.id()),
+            };
+            if !transfer.is_done(restart) {
+                transfer.run(restart).await?;
+                restart.check_interruption(&self.target).await?;
+            }
+        }
+        restart.context.check_before_change().await?;
+        restart.has_started = true;
+        node.manager.restart().await?;
+        if let Some(comparison) = &mut restart.comparison {
+            comparison.missing_votes = comparison.missing_votes.saturating_sub(1);
+        }
+        Ok(())
+    }
+}
+
+pub(super) struct Wait(pub Target);
+
+#[async_trait(?Send)]
+impl Step<Restart> for Wait {
+    fn id(&self) -> StepId {
+        StepId::Wait
+    }
+
+    fn member(&self) -> Option<String> {
+        Some(self.0.name.clone())
+    }
+
+    fn is_done(&self, restart: &Restart) -> bool {
+        restart
+            .context
+            .run()
+            .done
+            .contains(&(self.id(), self.member()))
+    }
+
+    fn describe(&self, _: &Restart) -> StepText {
+        StepText::new(
+            format!(
+                "Wait until {} has caught up, if enough members run for a quorum.",
+                self.0.name
+            ),
+            [],
+        )
+    }
+
+    async fn run(&self, restart: &mut Restart) -> Result<(), Failure> {
+        let (name, node) = (&self.0.name, restart.open_node(&self.0).await?);
+        let progress = restart
+            .context
+            .progress(&format!("waiting for {name}"), None);
+        let (began, mut crashes) = (Instant::now(), CrashWatch::new());
+        let lacks_votes = restart
+            .comparison
+            .as_ref()
+            .is_some_and(|it| it.missing_votes > 0);
+        let cause = loop {
+            restart.observe(/* with_hashes */ false).await?;
+            let view = restart.view();
+            if view
+                .member_of(&self.0)
+                .is_some_and(|it| it.health.is_healthy() && !view.is_behind(it))
+            {
+                drop(progress);
+                wait_for_api_server(&restart.context, &view, &node).await?;
+                // From here on, the running cluster shows more than the files did.
+                restart.comparison = None;
+                return restart.context.renew_lock().await;
+            }
+            if lacks_votes && node.manager.observe().await?.runtime == RuntimeState::Running {
+                return Ok(());
+            }
+            if let Some(cause) = crashes.check(&node).await {
+                break cause;
+            }
+            if began.elapsed() > QUORUM_DEADLINE && !view.may_start_members() {
+                break "no quorum has formed".to_owned();
+            }
+            if began.elapsed() > restart.context.options.wait_timeout() {
+                break "the time of `--wait` has passed".to_owned();
+            }
+            restart.context.pause().await?;
+        };
+        // This closes the run, because resuming it could not help.
+        let sentence = format!("{name} was started, but has not become healthy: {cause}");
+        let refusal = Refusal::new(
+            RefusalId::MemberUnhealthy,
+            sentence,
+            "No further member was restarted. Check the cluster.",
+        );
+        refuse(refusal.with_commands([restart.view().commands().health_command()]))
+    }
+}
+
+pub(super) struct Verify;
+
+#[async_trait(?Send)]
+impl Step<Restart> for Verify {
+    fn id(&self) -> StepId {
+        StepId::Verify
+    }
+
+    fn is_done(&self, _: &Restart) -> bool {
+        false
+    }
+
+    fn describe(&self, _: &Restart) -> StepText {
+        StepText::new("Compare the data of the healthy members.", [])
+    }
+
+    async fn run(&self, restart: &mut Restart) -> Result<(), Failure> {
+        if restart.view().quorum.healthy_voters == 0 {
+            return Ok(());
+        }
+        restart.observe(/* with_hashes */ true).await?;
+        if !restart.context.is_locked() {
+            // An interrupted process may have left its key, which otherwise expires.
+            let _ = restart.context.release_etcd_lock().await;
+        }
+        for (member, why) in restart.candidate().survivor_hashes().missing {
+            restart.context.warn(&format!(
+                "the data of {} was not compared: {why}",
+                member.label()
+            ));
+        }
+        restart
+            .candidate()
+            .data_mismatch_refusal()
+            .map_or(Ok(()), refuse)
+    }
+}
+
+impl Restart {
+    fn is_running(&self, target: &Target) -> bool {
+        let view = self.view();
+        view.member_of(target)
+            .is_some_and(|it| is_running(&view, it))
+    }
+
+    /// Reads the processes and their files again.
+    async fn refresh(&mut self) -> Result<(), Failure> {
+        let age = Timestamp::now().duration_since(self.observation.taken_at);
+        if self.has_started || age.is_negative() || age > MAX_OBSERVATION_AGE {
+            self.observation = self.context.cluster.observe_fully().await?;
+            self.context
+                .set_peers(&self.observation, &Target::default());
+            // The members that were compared together start together, although the first then changes its files.
+            self.comparison.take_if(|_| !self.has_started);
+        }
+        Ok(self.context.run().check_cluster(&self.observation)?)
+    }
+
+    async fn lock(&mut self) -> Result<(), Failure> {
+        self.context.lock_locally()?;
+        // Without a quorum, the comparison of the files has checked every node for a lock.
+        if self.view().quorum.healthy_voters > 0 && !self.context.is_locked() {
+            self.context.lock().await?;
+            check_other_locks(&self.context, &self.candidate()).await?;
+        }
+        Ok(())
+    }
+
+    async fn check_interruption(&mut self, target: &Target) -> Result<(), Failure> {
+        let mismatch = self.candidate().data_mismatch_refusal();
+        mismatch.map_or(Ok(()), refuse)?;
+        engine::poll(self, SETTLE_SECONDS, async |restart| {
+            restart.observe(/* with_hashes */ false).await?;
+            let view = restart.view();
+            let member = view
+                .member_of(target)
+                .ok_or_else(|| Failure::failed(format!("{} is no longer a member", target.name)))?;
+            Ok(view
+                .interruption_blocker(member)
+                .map(|it| Failure::Refused(vec![it])))
+        })
+        .await
+    }
+}

@@ -1,0 +1,57 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Watches the node of a member that was just started.
+
+use std::time::{Duration, Instant};
+
+use diagnosis::view::ClusterView;
+use engine::{Context, Failure};
+use node::WaitFor;
+use node::view::RuntimeState;
+
+use crate::nodes::ReachedNode;
+
+const CRASH_CHECK_INTERVAL: Duration = Duration::from_secs(15);
+
+/// Checks the node for a crash from time to time, while the member is not healthy yet.
+pub(crate) struct CrashWatch {
+    checked_at: Instant,
+}
+
+impl CrashWatch {
+    pub fn new() -> Self {
+        Self {
+            checked_at: Instant::now(),
+        }
+    }
+
+    /// Returns why the member has failed to start, if it has.
+    pub async fn check(&mut self, node: &ReachedNode) -> Option<String> {
+        if self.checked_at.elapsed() < CRASH_CHECK_INTERVAL {
+            return None;
+        }
+        self.checked_at = Instant::now();
+        let view = node.manager.observe().await.ok()?;
+        let has_failed = view.runtime == RuntimeState::CrashLooping
+            || (view.runtime == RuntimeState::Stopped && !view.restarts_by_itself);
+        has_failed.then(|| view.exit_log_line.unwrap_or(view.runtime_text))
+    }
+}
+
+/// Without this wait, the next restart could take down the last API server that works.
+pub(crate) async fn wait_for_api_server(
+    context: &Context,
+    view: &ClusterView<'_>,
+    node: &ReachedNode,
+) -> Result<(), Failure> {
+    let _progress = context.progress("waiting for the node's API server", None);
+    let goal = match view.has_nospace_alarm() {
+        true => WaitFor::ApiServer,
+        false => WaitFor::Node,
+    };
+    if let Some(Err(warning)) = node.manager.wait_ready(goal, &context.stop).await {
+        context.check_stop()?;
+        context.warn(&warning);
+    }
+    Ok(())
+}

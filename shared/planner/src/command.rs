@@ -1,0 +1,158 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! A command that is advised: what it does, and its text. Reports store only the text.
+
+use std::borrow::Borrow;
+
+use serde::{Deserialize, Serialize};
+
+use crate::Operation;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Runs the health check again.
+    Check,
+    /// Changes nothing in the cluster.
+    Read,
+    /// Runs an operation, which checks the cluster itself. The flags are quoted for a shell.
+    Run {
+        operation: Operation,
+        access_flags: Vec<String>,
+    },
+    /// Runs an operation with a flag that only the operator may give.
+    Consent,
+    /// Anything else. Only the operator runs it.
+    Shell,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub struct Command {
+    action: Action,
+    line: String,
+}
+
+impl Command {
+    pub fn run(operation: Operation, access_flags: &[String]) -> Self {
+        let line = plugin_line(&operation.arguments(), access_flags);
+        let access_flags = access_flags.to_vec();
+        Self {
+            action: Action::Run {
+                operation,
+                access_flags,
+            },
+            line,
+        }
+    }
+
+    /// Builds a `kubectl etcd-replace` command whose `arguments` state a decision of the operator.
+    pub fn consent(arguments: &str, access_flags: &[String]) -> Self {
+        Self {
+            action: Action::Consent,
+            line: plugin_line(arguments, access_flags),
+        }
+    }
+
+    pub fn check(line: String) -> Self {
+        Self {
+            action: Action::Check,
+            line,
+        }
+    }
+
+    pub fn read(line: String) -> Self {
+        Self {
+            action: Action::Read,
+            line,
+        }
+    }
+
+    /// Appends the flag that overrides a refusal.
+    #[must_use]
+    pub fn overriding(&self, flag: &str) -> Self {
+        Self {
+            action: Action::Consent,
+            line: format!("{self} {flag}"),
+        }
+    }
+
+    pub fn action(&self) -> &Action {
+        &self.action
+    }
+
+    pub fn operation(&self) -> Option<&Operation> {
+        match &self.action {
+            Action::Run { operation, .. } => Some(operation),
+            _ => None,
+        }
+    }
+
+    pub fn is_read_only(&self) -> bool {
+        matches!(self.action, Action::Check | Action::Read)
+    }
+
+    pub fn as_str(&self) -> &str {
+        &self.line
+    }
+}
+
+fn plugin_line(arguments: &str, access_flags: &[String]) -> String {
+    let flags = String::from_iter(access_flags.iter().map(|flag| format!(" {flag}")));
+    format!("kubectl etcd-replace {arguments}{flags}")
+}
+
+/// Plain text gets the most cautious meaning: it may change anything, and is never run automatically.
+impl From<String> for Command {
+    fn from(line: String) -> Self {
+        Self {
+            action: Action::Shell,
+            line,
+        }
+    }
+}
+
+impl From<Command> for String {
+    fn from(command: Command) -> Self {
+        command.line
+    }
+}
+
+impl std::ops::Deref for Command {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.line
+    }
+}
+
+impl Borrow<str> for Command {
+    fn borrow(&self) -> &str {
+        &self.line
+    }
+}
+
+impl AsRef<str> for Command {
+    fn as_ref(&self) -> &str {
+        &self.line
+    }
+}
+
+impl<T: AsRef<str> + ?Sized> PartialEq<T> for Command {
+    fn eq(&self, other: &T) -> bool {
+        self.line == other.as_ref()
+    }
+}
+
+impl Eq for Command {}
+
+impl std::fmt::Display for Command {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.pad(&self.line)
+    }
+}
+
+impl std::fmt::Debug for Command {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        std::fmt::Debug::fmt(&self.line, f)
+    }
+}

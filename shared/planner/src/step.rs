@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The plan for a cluster, as reports show it and as `repair` runs it.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Remedy;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Plan {
+    pub steps: Vec<Step>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Step {
+    pub kind: StepKind,
+    /// The ids of the findings that the step addresses.
+    pub findings: Vec<String>,
+    /// The members that the step is about. It is empty for a step about the cluster.
+    pub members: Vec<String>,
+    #[serde(flatten)]
+    pub remedy: Remedy,
+    pub stops: Vec<String>,
+    /// The members that the step starts, or that can start by themselves afterwards.
+    pub starts: Vec<String>,
+    pub reconnects: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum StepKind {
+    /// `repair` can run it.
+    Automatic,
+    Manual,
+    /// It has choices, or depends on something that only the operator knows.
+    Decision,
+}
+
+impl Plan {
+    /// The steps that `repair` runs before it needs the operator.
+    pub fn automatic_steps(&self) -> &[Step] {
+        let automatic = self
+            .steps
+            .iter()
+            .take_while(|it| it.kind == StepKind::Automatic);
+        &self.steps[..automatic.count()]
+    }
+}

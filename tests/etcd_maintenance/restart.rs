@@ -1,0 +1,86 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `restart` on systemd and Docker.
+
+use lab::{Lab, LabSpec};
+
+use crate::repair_site::{Fault, Site};
+use crate::user::{User, printed};
+
+#[test]
+fn services_restart_one_at_a_time_and_only_if_that_is_safe() {
+    let site = Site::new("restart", 3, &[]);
+    let (user, before) = (&site.user, site.process_ids());
+    site.kill_after("wait", "restart --yes");
+    let during = site.process_ids();
+    user.expect(
+        "kubectl etcd-replace resume",
+        0,
+        &["3 of 3 voting members are healthy"],
+    );
+    let after = site.process_ids();
+    assert!(before.iter().zip(&after).all(|(old, new)| old != new));
+    assert_eq!(
+        during
+            .iter()
+            .zip(&after)
+            .filter(|(old, new)| old == new)
+            .count(),
+        1,
+        "a member restarted twice"
+    );
+    site.assert_whole(&[0, 1, 2]);
+
+    site.inject(2, Fault::Forced);
+    let before = site.process_ids();
+    user.expect(
+        &user.replace("restart n1 --yes"),
+        3,
+        &["(member-unhealthy)"],
+    );
+    user.expect(
+        &user.replace("restart n3 --yes --even-if-unchecked"),
+        3,
+        &["records the removal", "(start-unsafe)"],
+    );
+    assert_eq!(site.process_ids(), before);
+}
+
+#[test]
+fn containers_are_checked_through_their_engines() {
+    let lab = Lab::temporary(LabSpec::named("restart-docker").without_api()).unwrap();
+    let engines = lab
+        .members()
+        .iter()
+        .map(|it| format!("--docker-host {}", it.docker_host()));
+    let user = User::new(Vec::from_iter(engines).join(" "), &lab.ssh().wrapper_folder);
+    let docker = |node: usize, verb| drop(lab.node(node).docker([verb, "etcd"]).ok().unwrap());
+    let healthy = "all 3 voting members are healthy";
+    user.expect(&user.replace("restart --yes"), 0, &["3 of 3"]);
+
+    docker(1, "stop");
+    docker(2, "pause");
+    user.expect(
+        &user.replace("repair --yes"),
+        0,
+        &["no recovery is needed", healthy],
+    );
+
+    // A health check cannot see through the engine that the data is gone, but `restart` does.
+    docker(2, "stop");
+    let member = lab.node(2).data_dir().join("member");
+    std::fs::write(member.join("snap/db"), "").unwrap();
+    let refusal = user.expect(
+        &user.replace(&format!("restart {} --yes", lab.node(2).member_name())),
+        3,
+        &["(start-unchecked)"],
+    );
+    assert!(printed(&refusal, "node").is_some());
+    std::fs::remove_dir_all(member).unwrap();
+    user.expect(
+        &user.replace("repair --yes"),
+        0,
+        &["it has no data", "replaced", healthy],
+    );
+    lab.assert_consistent();
+}
