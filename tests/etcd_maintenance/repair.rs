@@ -83,7 +83,7 @@ fn an_interrupted_repair_excludes_other_runs_and_is_resumed() {
     assert_eq!(user.count("begun"), 0);
 
     // All members are healthy again, and the alarm has kept the run from taking the lock in etcd.
-    site.kill_after("promote", "repair --yes");
+    site.kill_after("verify", "repair --yes");
     let other = User::new(user.access.clone(), &site.lab.directory().join("bin"));
     for arguments in ["node n2 --even-if-healthy --yes", "restart n1 --yes"] {
         other.expect(&other.replace(arguments), 3, &["(another-replace)"]);
@@ -294,18 +294,21 @@ fn a_k3s_server_is_removed_instead_of_replaced_during_the_alarm() {
         .find(|it| it.peer_urls.contains(&lab.node(0).peer_url()))
         .unwrap();
     let [ca, certificate, key] = lab.client_files();
-    let alarm = format!(
-        r#"{{"action":"ACTIVATE","memberID":"{}","alarm":"NOSPACE"}}"#,
-        first.id
+    // etcdctl cannot raise an alarm. This is a gRPC frame with an AlarmRequest: ACTIVATE, the id, NOSPACE.
+    let id = (0..10).map(|group| (first.id >> (7 * group)) as u8 & 0x7f | u8::from(group < 9) << 7);
+    let frame = Vec::from_iter(
+        [0, 0, 0, 0, 15, 8, 1, 16]
+            .into_iter()
+            .chain(id)
+            .chain([24, 1]),
     );
-    lab::Run::new("curl")
-        .args(["-sSf", "--noproxy", "*", "-d", &alarm, "--cacert"])
+    lab::Run::new("curl").input(frame).args("-sSf -o /dev/null --noproxy * -H content-type:application/grpc --data-binary @- --cacert".split(' '))
         .arg(ca)
         .arg("--cert")
         .arg(certificate)
         .arg("--key")
         .arg(key)
-        .arg(format!("{}/v3/maintenance/alarm", lab.node(0).client_url()))
+        .arg(format!("{}/etcdserverpb.Maintenance/Alarm", lab.node(0).client_url()))
         .ok()
         .unwrap();
     lab.corrupt(2).unwrap();

@@ -47,7 +47,13 @@ impl Site {
             data.keys(KEYS),
             User::new("--ssh n1".to_owned(), &lab.directory().join("bin")),
         );
-        let site = Self { lab, user, keys };
+        let mut site = Self { lab, user, keys };
+        if faults
+            .iter()
+            .any(|(_, it)| matches!(it, Fault::Paused | Fault::Gone))
+        {
+            site.user.timeouts = ["2s", "5s"];
+        }
         for (node, fault) in faults {
             site.inject(*node, *fault);
         }

@@ -53,7 +53,8 @@ fn containers_are_checked_through_their_engines() {
         .members()
         .iter()
         .map(|it| format!("--docker-host {}", it.docker_host()));
-    let user = User::new(Vec::from_iter(engines).join(" "), &lab.ssh().wrapper_folder);
+    let mut user = User::new(Vec::from_iter(engines).join(" "), &lab.ssh().wrapper_folder);
+    user.timeouts = ["3s", "6s"];
     let docker = |node: usize, verb| drop(lab.node(node).docker([verb, "etcd"]).ok().unwrap());
     let healthy = "all 3 voting members are healthy";
     user.expect(&user.replace("restart --yes"), 0, &["3 of 3"]);

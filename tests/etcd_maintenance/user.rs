@@ -11,15 +11,14 @@ use lab::loopback::EtcdProcesses;
 use lab::{Leash, Output, PATIENCE, until, user_command};
 
 pub const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
-const TIMEOUTS: [(&str, &str); 2] = [
-    ("ETCDCTL_DIAL_TIMEOUT", "10s"),
-    ("ETCDCTL_COMMAND_TIMEOUT", "20s"),
-];
+const TIMEOUTS: [&str; 2] = ["ETCDCTL_DIAL_TIMEOUT", "ETCDCTL_COMMAND_TIMEOUT"];
 
 pub struct User {
     pub home: tempfile::TempDir,
     /// The flags that reach the cluster.
     pub access: String,
+    /// The timeouts for a connection and a request. Each check of a member that is down takes that long.
+    pub timeouts: [&'static str; 2],
     path: String,
 }
 
@@ -38,6 +37,7 @@ impl User {
         Self {
             home: tempfile::tempdir().unwrap(),
             access,
+            timeouts: ["10s", "20s"],
             path: format!(
                 "{}:{}",
                 directories.join(":"),
@@ -70,7 +70,7 @@ impl User {
         shell
             .current_dir(self.home.path())
             .env("PATH", &self.path)
-            .envs(TIMEOUTS);
+            .envs(TIMEOUTS.into_iter().zip(self.timeouts));
         shell.args(["-c", &format!("exec {line}")]);
         shell
     }

@@ -156,7 +156,10 @@ impl Repair {
             let election_wait = recheck::election_wait(&observation);
             let mut assessment = assess(observation);
             let is_stuck = assessment.verdict > Verdict::Warning
-                && self.next_operation(&assessment.plan).is_none();
+                && assessment.plan.steps.first().is_none_or(|it| {
+                    it.kind == StepKind::Manual
+                        || (it.kind == StepKind::Decision && !it.starts.is_empty())
+                });
             if let Some(pause) = pauses
                 .next()
                 .filter(|_| is_stuck || election_wait.is_some())
@@ -311,9 +314,11 @@ impl Repair {
                     "Remaining problems:\n{}",
                     self.problems_and_plan(assessment)
                 ));
+            }
+            if !is_done {
                 let repair = self.environment.options.command("repair");
                 printer.note(&format!(
-                    "Step 1 needs you. To continue afterwards:\n  {repair}"
+                    "The repair cannot go on without you. To continue afterwards:\n  {repair}"
                 ));
             }
             printer.data(&self.verdict(assessment));

@@ -93,6 +93,12 @@ impl ClusterView<'_> {
         self.is_alarm_active(AlarmKind::NoSpace)
     }
 
+    /// Whether a NOSPACE alarm must outlast the member that raised it. It would return at the next write, and
+    /// `defrag` compacts only during the alarm.
+    pub fn needs_nospace_alarm(&self) -> bool {
+        self.has_nospace_alarm() && self.voters().any(MemberView::is_nearly_full)
+    }
+
     fn is_alarm_active(&self, kind: AlarmKind) -> bool {
         self.alarms().iter().any(|alarm| alarm.kind == kind)
     }

@@ -199,7 +199,12 @@ fn nospace_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
         .filter(|it| it.joins_automatically())?;
     let remedy = "The new server could not start during the alarm. Remove the member if it is still listed, clear the \
     alarm, and then check again.";
-    let mut refusal = alarm_refusal(candidate, AlarmKind::NoSpace, RefusalId::Nospace, remedy)?;
+    let of_target = candidate
+        .view
+        .needs_nospace_alarm()
+        .then(|| Refusal::new(RefusalId::Nospace, "a NOSPACE alarm is active", remedy));
+    let mut refusal =
+        alarm_refusal(candidate, AlarmKind::NoSpace, RefusalId::Nospace, remedy).or(of_target)?;
     let remove = candidate
         .entry()
         .and_then(|it| candidate.remove_command(it.id));

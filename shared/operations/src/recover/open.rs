@@ -2,6 +2,8 @@
 
 //! Opens a new or an interrupted recovery.
 
+use std::rc::Rc;
+
 use base::error::ShownError;
 use cluster::access::Settings;
 use cluster::access::args::DockerHostArg;
@@ -9,6 +11,7 @@ use diagnosis::view::FileComparison;
 use engine::journal::Run;
 use engine::{Context, Environment, Failure, Kind, StepId};
 use futures_util::future::join_all;
+use model::Observation;
 use planner::RefusalId;
 use recovery::{Loss, Presence, Role};
 
@@ -63,19 +66,23 @@ impl Recovery {
     }
 
     /// Reads every member's files for another operation, which wants to start members without a quorum.
-    pub(crate) async fn compare_files(outer: &Context) -> Result<Comparison, Failure> {
+    pub(crate) async fn compare_files(
+        outer: &Context,
+        observation: Observation,
+    ) -> Result<Comparison, Failure> {
         let run = Run::new(Kind::Recover, "comparison");
         let record = Record {
             stamp: run.stamp.clone(),
             ..Record::default()
         };
-        let context = Context::new(
+        let mut context = Context::new(
             outer.cluster.clone_without_discovery(),
             outer.options.clone(),
             outer.printer,
             run,
         );
-        let mut recovery = Self::observe(context, record).await?;
+        context.cluster = Rc::clone(&outer.cluster);
+        let mut recovery = Self::new(context, record, observation)?;
         recovery.read_members().await?;
         recovery.check_locks()?;
         let evidence = recovery.evidence()?;
@@ -114,8 +121,13 @@ impl Recovery {
     }
 
     async fn observe(context: Context, record: Record) -> Result<Self, ShownError> {
+        let observation = context.cluster.observe_fully().await?;
+        Self::new(context, record, observation)
+    }
+
+    fn new(context: Context, record: Record, observation: Observation) -> Result<Self, ShownError> {
         Ok(Self {
-            observation: context.cluster.observe_fully().await?,
+            observation,
             copy_directory: CopyDirectory::create(
                 &context.options.snapshot_dir(),
                 &context.lock_holder.token,

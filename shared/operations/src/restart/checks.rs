@@ -46,7 +46,7 @@ pub(crate) async fn check_start(
         return Err(Failure::failed(format!("{} was not observed", target.name)));
     };
     if comparison.is_none() && !view.may_start_members() && !view.start_safety(&member).is_safe() {
-        *comparison = Some(Box::pin(Recovery::compare_files(context)).await?);
+        *comparison = Some(Box::pin(Recovery::compare_files(context, observation.clone())).await?);
     }
     if let Some(comparison) = comparison {
         view.comparison.clone_from(&comparison.files);

@@ -2,6 +2,8 @@
 
 //! Selects the members of a restart, checks them, and lists the steps.
 
+use std::time::Instant;
+
 use async_trait::async_trait;
 use base::error::ShownError;
 use diagnosis::blockers::Candidate;
@@ -48,8 +50,8 @@ pub struct Restart {
     pub(super) observation: Observation,
     pub(super) record: Record,
     pub(super) comparison: Option<Comparison>,
-    /// Whether this process has started a member.
-    pub(super) has_started: bool,
+    /// When the members were last checked, if none has been started since.
+    pub(super) checked_at: Option<Instant>,
     refusals: Vec<Refusal>,
 }
 
@@ -102,7 +104,7 @@ impl Restart {
             observation,
             record,
             comparison: None,
-            has_started: false,
+            checked_at: Some(Instant::now()),
             refusals: Vec::new(),
         }
     }
@@ -148,6 +150,7 @@ impl Restart {
             }
         }
         self.refusals.dedup();
+        self.checked_at = Some(Instant::now());
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use diagnosis::view::Target;
 use engine::{Failure, Step, StepId, StepText, refuse};
-use jiff::{SignedDuration, Timestamp};
+
 use node::view::RuntimeState;
 use planner::{Refusal, RefusalId};
 
@@ -17,7 +17,7 @@ use crate::nodes::check_other_locks;
 use crate::steps::{ClusterOperation as _, MoveLeader};
 
 /// An older observation is repeated before a start, because the user may have been slow to confirm.
-const MAX_OBSERVATION_AGE: SignedDuration = SignedDuration::from_secs(2);
+const MAX_OBSERVATION_AGE: Duration = Duration::from_secs(2);
 /// How long the other members may take to settle after the previous restart.
 const SETTLE_SECONDS: u32 = 15;
 /// A member cannot catch up without a quorum, so waiting for all of `--wait` would only prolong the outage.
@@ -79,7 +79,7 @@ impl Step<Restart> for Start {
             }
         }
         restart.context.check_before_change().await?;
-        restart.has_started = true;
+        restart.checked_at = None;
         node.manager.restart().await?;
         if let Some(comparison) = &mut restart.comparison {
             comparison.missing_votes = comparison.missing_votes.saturating_sub(1);
@@ -213,13 +213,16 @@ impl Restart {
 
     /// Reads the processes and their files again.
     async fn refresh(&mut self) -> Result<(), Failure> {
-        let age = Timestamp::now().duration_since(self.observation.taken_at);
-        if self.has_started || age.is_negative() || age > MAX_OBSERVATION_AGE {
+        let is_current = match self.checked_at {
+            Some(at) => at.elapsed() < MAX_OBSERVATION_AGE,
+            // The members that were compared together start together, although the first then changes its files.
+            None => self.comparison.is_some(),
+        };
+        if !is_current {
             self.observation = self.context.cluster.observe_fully().await?;
             self.context
                 .set_peers(&self.observation, &Target::default());
-            // The members that were compared together start together, although the first then changes its files.
-            self.comparison.take_if(|_| !self.has_started);
+            self.comparison = None;
         }
         Ok(self.context.run().check_cluster(&self.observation)?)
     }

@@ -32,8 +32,11 @@ impl CrashWatch {
         }
         self.checked_at = Instant::now();
         let view = node.manager.observe().await.ok()?;
+        // A kubelet can take a while to start a pod at all.
+        let may_start_later =
+            view.restarts_by_itself && node.manager.pod_image().await.ok()?.is_some();
         let has_failed = view.runtime == RuntimeState::CrashLooping
-            || (view.runtime == RuntimeState::Stopped && !view.restarts_by_itself);
+            || (view.runtime == RuntimeState::Stopped && !may_start_later);
         has_failed.then(|| view.exit_log_line.unwrap_or(view.runtime_text))
     }
 }

@@ -171,6 +171,7 @@ pub fn stale_alarms(view: &ClusterView<'_>) -> Vec<Alarm> {
             && alarm.member_id.0 != 0
             && view.member(alarm.member_id).is_none()
             && alarm.kind != AlarmKind::Other
+            && !(alarm.kind == AlarmKind::NoSpace && view.needs_nospace_alarm())
     });
     alarms
 }

@@ -72,6 +72,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             AlarmKind::Other => {
                 UNKNOWN_TYPE.finding(subject, "this tool does not know the alarm type")
             }
+            AlarmKind::NoSpace if view.needs_nospace_alarm() => nospace_finding(view, subject),
             // etcd raises CORRUPT under id 0 when it cannot tell which member is wrong.
             _ if member.is_none() && member_id.0 != 0 => OF_REMOVED_MEMBER
                 .finding(subject, "the member that raised it was removed")
