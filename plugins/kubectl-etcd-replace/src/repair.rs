@@ -316,7 +316,14 @@ impl Repair {
                 ));
             }
             if !is_done {
-                let repair = self.environment.options.command("repair");
+                let mut commands = Vec::from_iter(
+                    assessment
+                        .plan
+                        .start_after_first_step()
+                        .map(ToString::to_string),
+                );
+                commands.push(self.environment.options.command("repair"));
+                let repair = commands.join("\n  ");
                 printer.note(&format!(
                     "The repair cannot go on without you. To continue afterwards:\n  {repair}"
                 ));

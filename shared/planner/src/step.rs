@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::Remedy;
+use crate::{Command, Operation, Remedy};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
@@ -44,5 +44,22 @@ impl Plan {
             .iter()
             .take_while(|it| it.kind == StepKind::Automatic);
         &self.steps[..automatic.count()]
+    }
+
+    /// The command that starts the member whose node the first step repairs. Until that start, the member's log
+    /// keeps its error, and a new plan begins with the same step.
+    pub fn start_after_first_step(&self) -> Option<&Command> {
+        let (first, rest) = self.steps.split_first()?;
+        let start = rest.iter().find(|it| {
+            first.kind == StepKind::Manual
+                && first.stops.is_empty()
+                && it.findings == first.findings
+                && it.members == first.members
+        })?;
+        start
+            .remedy
+            .commands
+            .iter()
+            .find(|it| matches!(it.operation(), Some(Operation::Restart { .. })))
     }
 }

@@ -138,7 +138,7 @@ fn replacement(
     if let Some(flag) = would_fail(view, member).and_then(|it| it.id.override_flag())
         && finding.rank >= rank::CAUSE
     {
-        let text = "Afterwards, replace the member instead of starting it. The override is needed because its \
+        let text = "Then replace the member instead of starting it. The override is needed because its \
             log keeps the old error.";
         return Remedy::new(text, [view.replace_command(member, &[]).overriding(flag)]);
     }

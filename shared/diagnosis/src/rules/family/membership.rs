@@ -304,6 +304,11 @@ fn check_unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         // If the entry was added as the second voter, it has cost the cluster its quorum.
         if view.failed_join().is_some() {
             (finding.need, finding.remedy) = (Need::Quorum, view.quorum_remedy());
+        } else if !view.quorum_holds() {
+            let text =
+                "A join can be finished or cancelled only with a quorum. Restore that first.";
+            findings.push(finding.needing(Need::Join).blocked(text.to_owned(), None));
+            continue;
         }
         findings.push(match member.is_down() && view.quorum_holds() {
             true => view.advise_finishing_join(finding, member),

@@ -5,7 +5,7 @@
 use base::human::human_bytes;
 use base::shell::join;
 use model::{FileSystem, Ownership, StorageFacts, Via};
-use planner::{Command, Remedy};
+use planner::{Activity, Command, Need, Remedy};
 
 use super::disk::SPACE_LOW;
 use crate::report::Finding;
@@ -52,7 +52,18 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     // The log lines go last, because they repeat the title and a short report shows only the first lines.
     finding.evidence.rotate_left(log_evidence_count);
 
-    finding.with_command(view.commands().health_command())
+    match finding.need {
+        Need::Start => finding,
+        _ => finding.with_command(view.commands().health_command()),
+    }
+}
+
+/// The log of a stopped member keeps its error until the next start, so that start is all that is missing.
+fn fault_is_gone(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> Finding {
+    match view.activity(member) {
+        Activity::Stopped => finding.needing(Need::Start),
+        _ => finding,
+    }
 }
 
 /// Reports data that a member which is down cannot write, unless `finding` does. Its log shows no
@@ -93,10 +104,12 @@ fn advise_ownership(
     let parent = ownership.closed_parent.as_ref();
     let Some(file) = parent.or(ownership.obstacle.as_ref()) else {
         let facts = format!("etcd runs as user {user}, who owns {directory:?} and its data");
-        return finding.with_evidence("node", facts).with_remedy(
-            "The owner and the mode are correct now. If the member still fails, check the \
+        return fault_is_gone(view, member, finding)
+            .with_evidence("node", facts)
+            .with_remedy(
+                "The owner and the mode are correct now. If the member still fails, check the \
              path in its log, ACLs, and the SELinux label.",
-        );
+            );
     };
     let facts = format!(
         "etcd runs as user {user}, and {:?} has the owner {} and the mode {:04o}",
@@ -165,7 +178,7 @@ fn advise_freeing_space(
             .with_command(list_largest("--inodes"));
     }
     if file_system.free_bytes >= STARTUP_BYTES {
-        return finding.with_remedy(
+        return fault_is_gone(view, member, finding).with_remedy(
             "The file system has free space now. If the member fails again, free more space.",
         );
     }
