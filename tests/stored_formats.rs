@@ -163,3 +163,16 @@ fn the_journal_of_a_leadership_transfer_is_read() {
     let record = read(runs[0].folder.join("transfer.json"));
     parse_whole::<operations::move_leader::TransferRecord>(&record);
 }
+
+/// First written by commit 38284183, for a restart that `repair` began.
+#[test]
+fn the_journal_of_a_restart_is_read() {
+    let run = load_runs(&fixture("../format-restart")).unwrap().remove(0);
+    for line in read(run.folder.join(JOURNAL_FILE)).lines() {
+        parse_whole::<Entry>(line);
+    }
+    assert_eq!(run.operation, engine::Kind::Restart);
+    assert!(run.is_unfinished());
+    parse_whole::<operations::restart::Record>(&read(run.folder.join("restart.json")));
+    assert_eq!(run.choices.repair.unwrap().tried.len(), 1);
+}

@@ -55,10 +55,19 @@ pub(crate) fn assign(
         });
     }
     // Add the processes and responses that match no listed member.
+    let is_only_process = members.is_empty() && processes.len() == 1;
     for process in processes {
         let name = process.config.get("name");
         let label = name.unwrap_or(&process.name).to_owned();
-        let client_urls = client_endpoints(&process);
+        let mut client_urls = client_endpoints(&process);
+        // A loopback address identifies a process only if there is no other.
+        if is_only_process {
+            let urls = process.config.urls("advertise-client-urls");
+            client_urls.extend(
+                urls.iter()
+                    .flat_map(|url| Endpoint::parse(url, /* default_tls */ true)),
+            );
+        }
         let answer = remove_first(&mut probes, |answer| {
             has_address(&client_urls, &answer.endpoint)
         });

@@ -614,7 +614,9 @@ fn the_old_members_log_does_not_stop_a_run_that_has_removed_it() {
     state.observation.members[1].listed = Some(diagnosis::testing::listed(2));
     let found = check(&state, &options());
     assert!(
-        found[0].remedy.contains("Its files were not checked"),
+        found[0]
+            .remedy
+            .contains("Continue only if no member was wiped, restored or forced"),
         "{found:?}"
     );
 }
