@@ -14,6 +14,7 @@ mod full_quota;
 mod interrupted;
 mod kubeadm;
 mod leader;
+mod old_copies;
 mod passwords;
 mod pauses;
 mod plain;

@@ -102,6 +102,20 @@ fn an_interrupted_repair_excludes_other_runs_and_is_resumed() {
 }
 
 #[test]
+fn damage_that_no_start_has_logged_is_found() {
+    let site = Site::new("repair-damage", 3, &[(2, Stopped)]);
+    site.lab
+        .shell(
+            2,
+            "dd if=/dev/zero of=/var/lib/etcd/member/snap/db bs=4096 count=8 conv=notrunc",
+        )
+        .unwrap();
+    site.wait_for_plan(&["node"]);
+    assert_eq!(site.repair().0, 0);
+    site.assert_whole(ALL);
+}
+
+#[test]
 fn an_operation_that_did_not_help_is_not_repeated() {
     let site = Site::new("repair-once", 3, &[(2, Stopped)]);
     // The unit now fails before etcd can log a cause, so it still looks as if it only needed a start.
@@ -158,7 +172,19 @@ fn decide(user: &User, report: &Value) {
             plan["plan"]["steps"] = serde_json::json!([{ "commands": [line] }]);
             return decide(user, &plan);
         }
-        user.expect(&format!("{line} --yes"), 0, &[]);
+        let text = user.expect(&format!("{line} --yes"), 0, &[]);
+        // A recovery from a forced member leaves out those that it had removed, and says how to join them.
+        if let Some((_, rest)) = text.split_once("must not start with their old data: ")
+            && !line.contains("--destroyed")
+        {
+            for name in rest.split('.').next().unwrap().split(", ") {
+                let join = user.replace(&format!("node {name} --ssh {name}"));
+                decide(
+                    user,
+                    &serde_json::json!({ "plan": { "steps": [{ "commands": [join] }] } }),
+                );
+            }
+        }
     }
 }
 

@@ -211,7 +211,12 @@ impl Repair {
         }
 
         let mut unchanged = "nothing was changed";
-        if !self.progress.tried.is_empty() {
+        if self
+            .progress
+            .tried
+            .iter()
+            .any(|it| *it != Operation::CompareFiles)
+        {
             printer.note("The rest of the plan has changed.");
             unchanged = "nothing more was changed";
         }
@@ -223,8 +228,12 @@ impl Repair {
             1 => "run step 1".to_owned(),
             count => format!("run steps 1 to {count}"),
         };
+        // A comparison changes nothing, and what follows from it is confirmed separately.
+        let only_reads = operations == [Operation::CompareFiles];
         self.progress.confirmed = operations;
-        Ok(self.progress.yes || command::ask(printer, &action, "repair", unchanged).await?)
+        Ok(self.progress.yes
+            || only_reads
+            || command::ask(printer, &action, "repair", unchanged).await?)
     }
 
     async fn perform(
@@ -390,7 +399,10 @@ fn step_after(refusals: &[Refusal], refused: Command) -> (StepKind, Remedy) {
         )
     {
         let remedy = Remedy::new(
-            format!("The files show that {}.", refusal.sentence),
+            format!(
+                "The files were read, with this result: {}.",
+                refusal.sentence
+            ),
             refusal.commands.clone(),
         );
         if remedy.is_automatic() {
@@ -398,7 +410,9 @@ fn step_after(refusals: &[Refusal], refused: Command) -> (StepKind, Remedy) {
         }
     }
     let ids = Vec::from_iter(refusals.iter().map(|it| it.id.as_str())).join(", ");
-    let text = format!("This command was refused ({ids}). Do what its refusal says.");
+    let text = format!(
+        "This command was refused ({ids}). Do what its refusal says. Any flag belongs to this command, and not to `repair`."
+    );
     (StepKind::Decision, Remedy::new(text, [refused]))
 }
 

@@ -53,8 +53,7 @@ impl Commands<'_> {
 
     /// Builds our `snapshot` command. Drops `--via api-exec`, because that method cannot send a snapshot.
     pub(crate) fn snapshot_command(&self) -> Command {
-        let line = self.with_access_flags("kubectl etcd-replace snapshot");
-        Command::read(line.replace(" --via api-exec", ""))
+        Command::read(self.without_via("kubectl etcd-replace snapshot", Via::ApiExec))
     }
 
     /// Returns the health check to run next. It switches to ssh if the current access method showed no etcd
@@ -76,6 +75,19 @@ impl Commands<'_> {
         words.join(" ")
     }
 
+    /// Like `with_access_flags`, for a command that must not be forced to use the access method `via`.
+    pub(crate) fn without_via(&self, command: &str, via: Via) -> String {
+        [vec![command.to_owned()], self.flags_without(via)]
+            .concat()
+            .join(" ")
+    }
+
+    fn flags_without(&self, via: Via) -> Vec<String> {
+        let mut flags = self.0.access.flags.clone();
+        flags.retain(|flag| *flag != format!("--via {via}"));
+        flags
+    }
+
     pub(crate) fn kubectl(&self, words: &str) -> String {
         kubectl_with(&self.0.access.flags, words)
     }
@@ -87,8 +99,7 @@ impl Commands<'_> {
     }
 
     pub(crate) fn ssh_flags(&self) -> Vec<String> {
-        let mut flags = self.0.access.flags.clone();
-        flags.retain(|flag| *flag != format!("--via {}", self.0.access.via));
+        let mut flags = self.flags_without(self.0.access.via);
         flags.push("--ssh '{address}'".to_owned());
         flags
     }

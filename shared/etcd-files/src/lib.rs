@@ -44,7 +44,9 @@ pub use fault::{
 pub use file::{check_file, check_streamed};
 pub use files::{InspectOptions, database_file_size, inspect};
 pub use history::compare_with_log;
-pub use identity::{Alarm, AlarmKind, ConfState, Identity, Member, read_removed_members};
+pub use identity::{
+    Alarm, AlarmKind, ConfState, DatabaseState, Identity, Member, read_database_state,
+};
 pub use layout::{Meta, MetaFault};
 pub use meta_pages::MetaPage;
 pub use mvcc::{HashKv, HashOptions, HashOutcome, KeyContent, PrefixUse, Resource};

@@ -35,6 +35,9 @@ pub struct StoredRaftState {
     /// Whether the database's list of removed members was read. If it was not, `removed_members` has only the
     /// removals that were found at the end of the write-ahead log.
     pub is_database_read: bool,
+    /// Whether both meta pages of the database are invalid. Other damage is not detected.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_database_damaged: bool,
     /// The last committed entry. Left out of reports, because its checksum is derived from a stored value.
     #[serde(skip)]
     pub last_committed: Option<etcd_files::EntryId>,

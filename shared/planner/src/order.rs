@@ -86,6 +86,15 @@ pub(crate) fn assemble(situation: &Situation, mut entries: Vec<Entry<'_>>) -> Ad
             add_step(&mut steps, entry.phase, to_step(situation, entry));
         }
     }
+    // One check after the last repair of a node is enough.
+    let repairs = steps.iter_mut().filter(|(phase, step)| {
+        *phase == Phase::RepairNode && !step.remedy.commands.iter().all(Command::is_read_only)
+    });
+    for (_, step) in repairs.rev().skip(1) {
+        step.remedy
+            .commands
+            .retain(|it| *it.action() != Action::Check);
+    }
     let steps = steps.into_iter().map(|(_, step)| step).collect();
     Advice {
         plan: Plan { steps },

@@ -109,6 +109,17 @@ impl Evidence {
         sound.clone().count() > 0 && sound.all(|member| member.has_moved)
     }
 
+    /// The intact voter with the newest log, if the others could elect a leader that discards its last entries.
+    /// Those entries were acknowledged if one of the others has gone back to an older copy of its data.
+    pub fn needed_in_first_quorum(&self) -> Option<&Candidate> {
+        let end = |member: &&Candidate| member.log.map(|log| log.end);
+        let intact = self.voters().filter(|member| member.is_intact);
+        let newest = intact
+            .clone()
+            .max_by_key(|it| (end(it), it.presence == Presence::Running))?;
+        (intact.filter(|it| end(it) < end(&newest)).count() >= self.quorum()).then_some(newest)
+    }
+
     /// Refuses if a quorum with intact data is already running, or only needs to be started.
     fn intact_majority(&self) -> Option<Refusal> {
         if self.have_all_moved() {
@@ -142,8 +153,14 @@ impl Evidence {
         let down = Vec::from_iter(down.map(|member| member.name.as_str())).join(", ");
         let sentence =
             "no recovery is needed, because enough members for a quorum have intact data";
+        let order = String::from_iter(self.needed_in_first_quorum().map(|it| {
+            format!(
+                " one at a time, with {} running first because it has the newest log",
+                it.name
+            )
+        }));
         let remedy = format!(
-            "start {down}. The quorum then returns{assurance}. If etcd cannot start from that data, run this command with `--source NAME`"
+            "start {down}{order}. The quorum then returns{assurance}. If etcd cannot start from that data, run this command with `--source NAME`"
         );
         Some(Refusal::new(RefusalId::MembersIntact, sentence, remedy))
     }

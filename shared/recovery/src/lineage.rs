@@ -131,6 +131,7 @@ impl MemberFacts<'_> {
 /// told that they succeeded.
 pub fn count_unreplicated_writes(
     ours: &WalHistory,
+    applied_index: u64,
     cluster: &WalHistory,
     id: model::MemberId,
 ) -> usize {
@@ -142,7 +143,12 @@ pub fn count_unreplicated_writes(
         return count_writes_outside(ours, cluster);
     }
     // Without a forced removal, only conflicts at indexes that both WALs committed prove separate clusters.
-    let committed = ours.commit().index.min(cluster.commit().index);
+    // After a crash, the index that our database has applied can be past the commit in our WAL.
+    let committed = ours
+        .commit()
+        .index
+        .max(applied_index)
+        .min(cluster.commit().index);
     ours.entries()
         .filter(|(index, entry)| *index <= committed && entry.kind == EntryKind::Write)
         .filter(|(index, entry)| cluster.entry(*index).is_some_and(|other| other != *entry))
@@ -233,7 +239,7 @@ mod tests {
             let (mut ours, mut cluster) = (log(ours), log(&[1, 2, 3]));
             ours.add_state(2, false, commit);
             cluster.add_state(2, false, 3);
-            count_unreplicated_writes(&ours, &cluster, MemberId(7))
+            count_unreplicated_writes(&ours, 0, &cluster, MemberId(7))
         };
         assert_eq!(lost(&[1, 9, 3], 3), 1);
         assert_eq!(lost(&[1, 9], 1), 0);
@@ -251,7 +257,7 @@ mod tests {
                 kind,
                 peer_urls: Vec::new(),
             });
-            count_unreplicated_writes(&log(ours), &cluster, MemberId(7))
+            count_unreplicated_writes(&log(ours), 0, &cluster, MemberId(7))
         };
         assert_eq!(lost(&[1, 2, 3, 4], ChangeKind::ForcedRemove, 7), 2);
         assert_eq!(lost(&[1, 2], ChangeKind::ForcedRemove, 7), 0);

@@ -124,14 +124,11 @@ impl Candidate<'_> {
     /// The command that joins a machine which already has its etcd definition and certificates.
     pub fn join_command(&self) -> String {
         let commands = self.view.commands();
-        let command = commands.with_access_flags("kubectl etcd-replace node NEW_NAME");
+        let command = "kubectl etcd-replace node NEW_NAME";
         match self.view.observation.access.via {
-            model::Via::Docker => format!("{command} --docker-host URL"),
+            model::Via::Docker => commands.with_access_flags(command) + " --docker-host URL",
             // The new machine is reached over ssh, so drop the current access method.
-            via => format!(
-                "{} --ssh NEW_ADDRESS",
-                command.replace(&format!(" --via {via}"), "")
-            ),
+            via => commands.without_via(command, via) + " --ssh NEW_ADDRESS",
         }
     }
 }

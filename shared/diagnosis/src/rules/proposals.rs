@@ -95,7 +95,8 @@ fn proposals_of(view: &ClusterView<'_>, position: usize, finding: &mut Finding) 
         if proposal.need == Need::Start || (keeps_data && !is_repairable) {
             proposal.replacement = Some(replacement(view, member, finding, hazard));
         }
-        if view.must_stay_stopped(member)
+        if (view.must_stay_stopped(member)
+            || !member.has_lost_its_data() && hazard == Hazard::Damaged)
             && (proposal.replacement.is_some() || proposal.need == Need::Join)
         {
             finding.evidence.insert(

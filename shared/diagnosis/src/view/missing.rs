@@ -59,8 +59,7 @@ impl ClusterView<'_> {
     pub fn command_including_node(&self, missing: &MissingMember, command: &str) -> Option<String> {
         let (flag, via) = (missing.flag.as_ref()?, self.observation.access.via);
         // `--via` is dropped, because the added flag may belong to another access method.
-        let command = self.commands().with_access_flags(command);
-        let command = command.replace(&format!(" --via {via}"), "");
+        let command = self.commands().without_via(command, via);
         let mut unlisted = self.members.iter().filter(|it| it.listed().is_none());
         let is_included = unlisted.any(|it| {
             let checked_host = host(it.label()).and_then(|host| host.rsplit('@').next());

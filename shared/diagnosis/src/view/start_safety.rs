@@ -32,8 +32,22 @@ impl ClusterView<'_> {
                 "its log reports damaged or missing data".to_owned(),
             )
         });
-        if let Some((hazard, evidence)) =
-            in_data.or_else(|| self.hazard_in_setup(member)).or(in_log)
+        let in_database = member
+            .storage()
+            .filter(|it| {
+                member.is_down() && it.raft.as_ref().is_some_and(|it| it.is_database_damaged)
+            })
+            .and_then(|it| {
+                found(
+                    Hazard::Damaged,
+                    it,
+                    "has a database without a valid meta page",
+                )
+            });
+        if let Some((hazard, evidence)) = in_data
+            .or_else(|| self.hazard_in_setup(member))
+            .or(in_log)
+            .or(in_database)
         {
             return StartSafety::Unsafe { hazard, evidence };
         }

@@ -4,11 +4,11 @@
 
 mod alarm;
 mod metadata;
-mod removed;
+mod remote;
 mod small_bucket;
 
 pub use alarm::{Alarm, AlarmKind};
 pub(crate) use metadata::read_identity;
 pub use metadata::{ConfState, Identity, Member};
-pub use removed::read_removed_members;
+pub use remote::{DatabaseState, read_database_state};
 pub(crate) use small_bucket::{SmallBucket, SmallBucketSink};

@@ -14,17 +14,33 @@ use node::view::RuntimeState;
 use super::state::{ProcessState, TargetState};
 use crate::member_files::divergence::{DivergedFileSummary, compare_logs, read_file_summary};
 
+const NOT_COMPARED: &str = "Its files could not be fully compared with the cluster's. If it ran alone, or a member was \
+    restored or forced, its old data may hold writes that the cluster lacks.";
+
 impl TargetState {
     /// Looks for writes that only this member has, before its data is set aside. The refusals read the
     /// results from `file_summary`, `unreplicated_writes` and `may_be_forced_out`.
     pub(crate) async fn compare_files(&mut self, context: &Context, node: &Rc<dyn MemberManager>) {
-        // Skip files whose owner is unknown. A resumed run compared the files before it began.
-        let (Some(identity), None) = (self.node.data.identity, &self.unfinished_run) else {
+        // A resumed run compared the files before it began.
+        if self.unfinished_run.is_some() {
             return;
-        };
+        }
         let resolved = ResolvedTarget {
             target: self.target.clone(),
             process: None,
+        };
+        let Some(identity) = self.node.data.identity else {
+            // Without a log, only the database's revision can show that the member is ahead.
+            if self.node.data.member_present {
+                self.file_summary =
+                    read_file_summary(context, &self.observation, &resolved, Rc::clone(node)).await;
+                let has_keys = self
+                    .file_summary
+                    .as_ref()
+                    .is_some_and(|it| it.revision > Some(1));
+                self.comparison_note = has_keys.then_some(NOT_COMPARED);
+            }
+            return;
         };
         let (observation, view) = (&self.observation, self.view());
         let is_of_other_cluster = Some(identity.cluster) != observation.cluster_id;
@@ -47,7 +63,16 @@ impl TargetState {
         }
         if !is_separate && (is_removed || may_have_rejoined || has_logged_writes) {
             let id = identity.member;
-            let logs = compare_logs(context, observation, &resolved, id, Rc::clone(node)).await;
+            let applied = self.file_summary.as_ref().map_or(0, |it| it.applied_index);
+            let logs = compare_logs(
+                context,
+                observation,
+                &resolved,
+                id,
+                applied,
+                Rc::clone(node),
+            )
+            .await;
             let logs = logs.unwrap_or_default();
             self.unreplicated_writes = logs.own_writes;
             if is_removed && !logs.shows_removal {
@@ -60,10 +85,7 @@ impl TargetState {
             // must cover the whole history. Otherwise a voter's WAL only has to cover the member's.
             is_compared &= logs.covers_history || (logs.covers_log && !may_have_rejoined);
         }
-        self.comparison_note = (!is_compared).then_some(
-            "Its files could not be fully compared with the cluster's. If it ran alone, or a member was \
-             restored or forced, its old data may hold writes that the cluster lacks.",
-        );
+        self.comparison_note = (!is_compared).then_some(NOT_COMPARED);
     }
 
     /// Whether the member's data may differ from the cluster's although its member and cluster ids match.

@@ -26,6 +26,8 @@ pub struct DivergedFileSummary {
     /// Whether its WAL shows that its cluster never had a second member.
     pub is_alone_in_log: bool,
     pub revision: Option<i64>,
+    /// 0 unless the database is sound.
+    pub applied_index: u64,
     pub is_database_sound: bool,
     /// Whether the member seems to have been restored: its WAL does not reach back to an empty database.
     pub is_restored: bool,
@@ -65,6 +67,10 @@ pub async fn read_file_summary(
             database_members
         },
         revision: database.and_then(|database| database.revision),
+        applied_index: identity
+            .filter(|_| database.is_some_and(|it| it.is_sound))
+            .and_then(|it| it.consistent_index)
+            .unwrap_or(0),
         is_database_sound: database.is_some_and(|database| database.is_sound),
         is_restored: replay.is_some_and(|replay| !replay.has_full_history),
         is_contained_in_cluster: ClusterView::new(observation).has_writes_of(&resolved.target),
@@ -98,6 +104,7 @@ pub async fn compare_logs(
     observation: &Observation,
     resolved: &ResolvedTarget,
     id: MemberId,
+    applied_index: u64,
     manager: Rc<dyn MemberManager>,
 ) -> Option<LogComparison> {
     let copies =
@@ -121,7 +128,7 @@ pub async fn compare_logs(
         if let Ok(Some(node)) = nodes::try_open(context, &request, /* may_use_pod */ false).await
             && let Some(log) = read_log(context, node, &copies).await
         {
-            let count = count_unreplicated_writes(&target_log, &log, id);
+            let count = count_unreplicated_writes(&target_log, applied_index, &log, id);
             result.own_writes = result.own_writes.max(count);
             result.shows_removal |= records_removal(&log, id);
             result.covers_log |= log.offset() <= target_log.offset();

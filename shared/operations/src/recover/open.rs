@@ -92,7 +92,11 @@ impl Recovery {
         let running = intact
             .clone()
             .filter(|(_, it)| it.presence == Presence::Running);
+        let newest = evidence
+            .needed_in_first_quorum()
+            .and_then(|newest| intact.clone().find(|(_, it)| std::ptr::eq(*it, newest)));
         Ok(Comparison {
+            needed_first: newest.map(|(it, _)| it.record.target.clone()),
             missing_votes: evidence.quorum().saturating_sub(running.count()),
             files: match blocker.map(|it| it.id) {
                 Some(RefusalId::MembersIntact) => {

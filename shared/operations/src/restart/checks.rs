@@ -19,6 +19,8 @@ pub(crate) struct Comparison {
     pub files: FileComparison,
     /// How many more members must run for a quorum.
     pub missing_votes: usize,
+    /// The member that must be part of the first quorum, because it has the newest log.
+    pub needed_first: Option<Target>,
 }
 
 /// Refuses unless the member is safe to start, and returns the state of its node. Without a quorum, this

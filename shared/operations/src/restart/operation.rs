@@ -14,7 +14,7 @@ use engine::{
 };
 use model::Observation;
 use node::view::NodeView;
-use planner::{Activity, Refusal, RefusalId};
+use planner::{Activity, Command, Refusal, RefusalId};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -150,8 +150,48 @@ impl Restart {
             }
         }
         self.refusals.dedup();
+        if self.refusals.is_empty() {
+            self.refusals = Vec::from_iter(self.put_newest_first());
+        }
         self.checked_at = Some(Instant::now());
         Ok(())
+    }
+
+    /// Refuses if the members to start would form a quorum without the one that has the newest log.
+    fn put_newest_first(&mut self) -> Option<Refusal> {
+        let (comparison, view) = (
+            self.comparison.as_ref()?,
+            ClusterView::new(&self.observation),
+        );
+        let (newest, start) = (comparison.needed_first.as_ref()?, &mut self.record.start);
+        let is_newest = |it: &Target| it.has_any_peer_url(&newest.peer_urls);
+        start.sort_by_key(|it| !is_newest(it));
+        if is_newest(start.first()?)
+            || start.len() < comparison.missing_votes
+            || view
+                .member_of(newest)
+                .is_some_and(|it| is_running(&view, it))
+        {
+            return None;
+        }
+        let name = &newest.name;
+        let members = [newest]
+            .into_iter()
+            .chain(&*start)
+            .map(|it| it.name.clone())
+            .collect();
+        let command = Command::run(
+            planner::Operation::Restart { members },
+            &self.context.options.access_flags,
+        );
+        let sentence = format!(
+            "{name} has the newest log, and a quorum without it would discard the last entries"
+        );
+        let remedy = format!(
+            "Start it first. If it cannot start, use `recover --source {}`.",
+            base::shell::quote(name)
+        );
+        Some(Refusal::new(RefusalId::StartUnsafe, sentence, remedy).with_commands([command]))
     }
 
     pub(super) async fn open_node(&self, target: &Target) -> Result<ReachedNode, Failure> {

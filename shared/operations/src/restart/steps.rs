@@ -67,6 +67,16 @@ impl Step<Restart> for Start {
             // Someone else has started it, or an interrupted process of this run.
             return Ok(());
         }
+        // Until the members that were started have a leader, one more vote could elect an older log.
+        let complete = restart
+            .comparison
+            .as_ref()
+            .filter(|it| it.missing_votes == 0);
+        if let Some(newest) = complete.and_then(|it| it.needed_first.clone())
+            && restart.record.start.first() != Some(&self.target)
+        {
+            Wait(newest).run(restart).await?;
+        }
         restart.lock().await?;
         if is_running {
             restart.check_interruption(&self.target).await?;

@@ -47,9 +47,10 @@ pub(super) fn check_unreplicated_writes(state: &TargetState) -> Option<Refusal> 
 
 fn describe_data_cluster_may_lack(state: &TargetState) -> Option<String> {
     let (files, name) = (state.file_summary.as_ref()?, &state.target.name);
-    let WalIdentity { member, cluster } = state.node.data.identity?;
+    let identity = state.node.data.identity;
     let cluster_revision = state.view().revision()?;
-    let is_same_cluster = Some(cluster) == state.observation.cluster_id;
+    let is_same_cluster =
+        identity.is_none_or(|it| Some(it.cluster) == state.observation.cluster_id);
     // A member restored from a later backup can have the cluster's ids, so only its database shows that it is
     // ahead. With equal ids, that database must therefore be sound.
     if let Some(member_revision) = files.revision
@@ -60,6 +61,7 @@ fn describe_data_cluster_may_lack(state: &TargetState) -> Option<String> {
             "{name} has other data at revision {member_revision}, and the cluster is only at revision {cluster_revision}"
         ));
     }
+    let WalIdentity { member, cluster } = identity?;
     if is_same_cluster {
         // The member may have run as a separate cluster despite the equal cluster id. If the member that
         // founded the cluster is wiped, it starts a new cluster with the same ids.

@@ -4,7 +4,9 @@
 
 use std::io::ErrorKind;
 
-use etcd_files::{BOOTSTRAP_TERM, EntryId, WalTail, parse_segment_name, read_removed_members};
+use etcd_files::{
+    BOOTSTRAP_TERM, DatabaseState, EntryId, WalTail, parse_segment_name, read_database_state,
+};
 use machine::Machine;
 use model::{LogContent, MemberId, ProcessObservation, StorageFacts, StoredRaftState};
 
@@ -27,16 +29,23 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
     let database = format!("{}/member/snap/db", storage.data_dir);
     let segment_bytes = machine.metadata(&segment).await.ok()?.size_bytes;
     let read_segment = |offset, bytes| read_range(machine, &segment, offset, bytes);
-    let (tail, removed_in_database) = tokio::join!(
+    let (tail, database) = tokio::join!(
         WalTail::read(segment_bytes, read_segment),
-        read_removed_members(|offset, bytes| read_range(machine, &database, offset, bytes)),
+        read_database_state(|offset, bytes| read_range(machine, &database, offset, bytes)),
     );
-    let tail = tail?;
-    let last_committed = tail.last_committed();
+    let mut tail = tail?;
     // If a forced start was interrupted, its removals are only in the log.
-    let mut removed_members = Vec::from_iter(tail.removed_members.into_iter().map(MemberId));
-    let ids = removed_in_database.iter().flatten();
-    removed_members.extend(ids.filter_map(|id| id.parse::<MemberId>().ok()));
+    let mut removed_members = Vec::from_iter(tail.removed_members.iter().copied().map(MemberId));
+    if let Some(DatabaseState::Readable {
+        removed_members: ids,
+        applied_index,
+    }) = &database
+    {
+        removed_members.extend(ids.iter().filter_map(|id| id.parse::<MemberId>().ok()));
+        // etcd does not sync its log for a commit alone, so after a crash the database can show a later one.
+        tail.commit_index = tail.commit_index.max(*applied_index);
+    }
+    let last_committed = tail.last_committed();
     let is_new = sequence == 0 && tail.is_whole_segment && tail.entry_term <= BOOTSTRAP_TERM;
     Some(StoredRaftState {
         log: if is_new {
@@ -47,7 +56,8 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
         commit_index: tail.commit_index,
         entry_term: tail.entry_term,
         removed_members,
-        is_database_read: removed_in_database.is_some(),
+        is_database_read: matches!(database, Some(DatabaseState::Readable { .. })),
+        is_database_damaged: database == Some(DatabaseState::Damaged),
         last_committed,
         is_in_leader_log: None,
     })

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads which members a database on another machine has removed. It fetches only a few pages.
+//! Reads the raft state of a database on another machine. It fetches only a few pages.
 
 use super::SmallBucket;
 use crate::layout::{BranchElement, BucketHeader, LeafElement, PageHeader, PageKind};
@@ -11,14 +11,28 @@ const HEAD_BYTES: u64 = 65 << 10;
 /// The most pages read from one tree, so that the walk of a damaged tree ends. A member list needs far fewer.
 const MAX_PAGES: u64 = 32;
 
-/// Returns the ids of the removed members, in hex. Calls `read` with offsets and lengths in the database.
-/// Returns `None` if a read fails or a page is damaged.
-pub async fn read_removed_members<F>(read: impl Fn(u64, u64) -> F) -> Option<Vec<String>>
+#[derive(Debug, PartialEq, Eq)]
+pub enum DatabaseState {
+    Readable {
+        /// The ids, in hex.
+        removed_members: Vec<String>,
+        applied_index: u64,
+    },
+    /// Neither meta page is valid, so etcd cannot open the file.
+    Damaged,
+}
+
+/// Calls `read` with offsets and lengths in the database. Returns `None` if a read fails, or if a page is not
+/// as expected, which a running etcd can also cause.
+pub async fn read_database_state<F>(read: impl Fn(u64, u64) -> F) -> Option<DatabaseState>
 where
     F: Future<Output = Option<Vec<u8>>>,
 {
-    let metas = read_metas(&read(0, HEAD_BYTES).await?.as_slice());
-    let meta = metas.into_iter().flatten().max_by_key(|meta| meta.txid)?;
+    let head = read(0, HEAD_BYTES).await.filter(|it| !it.is_empty())?;
+    let metas = read_metas(&head.as_slice());
+    let Some(meta) = metas.into_iter().flatten().max_by_key(|meta| meta.txid) else {
+        return Some(DatabaseState::Damaged);
+    };
     let pages = Pages {
         read,
         page_bytes: meta.page_size.into(),
@@ -26,10 +40,19 @@ where
     let buckets = pages.tree(meta.root.root).await?;
     let members = pages.bucket(&buckets, "members").await?;
     let removed = pages.bucket(&buckets, "members_removed").await?;
+    let metadata = pages.bucket(&buckets, "meta").await?;
     // Skip the ids of current members. A restore on etcd 3.4 keeps the old list of removed members, and can
     // give an id from that list to a new member.
     let ids = removed.into_keys().filter(|id| !members.contains_key(id));
-    ids.map(|id| String::from_utf8(id).ok()).collect()
+    Some(DatabaseState::Readable {
+        removed_members: ids
+            .map(|id| String::from_utf8(id).ok())
+            .collect::<Option<_>>()?,
+        applied_index: match metadata.get(b"consistent_index".as_slice()) {
+            Some(value) => u64::from_be_bytes(*value.first_chunk()?),
+            None => 0,
+        },
+    })
 }
 
 struct Pages<R> {
