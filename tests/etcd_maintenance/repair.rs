@@ -175,7 +175,7 @@ fn decide(user: &User, report: &Value) {
         let text = user.expect(&format!("{line} --yes"), 0, &[]);
         // A recovery from a forced member leaves out those that it had removed, and says how to join them.
         if let Some((_, rest)) = text.split_once("must not start with their old data: ")
-            && !line.contains("--destroyed")
+            && text.contains("--force-new-cluster")
         {
             for name in rest.split('.').next().unwrap().split(", ") {
                 let join = user.replace(&format!("node {name} --ssh {name}"));
