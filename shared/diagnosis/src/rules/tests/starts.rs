@@ -24,6 +24,7 @@ pub(super) fn with_files(change: Change) -> Observation {
         entry_term: status(1).raft_term,
         removed_members: vec![MemberId(0xdead)],
         is_database_read: true,
+        is_database_damaged: false,
         last_committed: None,
         is_in_leader_log: Some(true),
     };
