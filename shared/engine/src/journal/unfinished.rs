@@ -6,7 +6,7 @@ use diagnosis::view::ClusterView;
 use model::{Observation, RunState, UnfinishedRun};
 
 use super::{Run, is_in_use, load_runs, runs_directory};
-use crate::Kind;
+use crate::{Kind, StepId};
 
 /// Returns this machine's unfinished runs on the observed cluster. Unreadable journals must not fail a check.
 pub fn unfinished_runs(observation: &Observation) -> Vec<UnfinishedRun> {
@@ -39,7 +39,20 @@ pub fn unfinished_runs(observation: &Observation) -> Vec<UnfinishedRun> {
         }
     };
     let runs = load_runs(&directory).unwrap_or_default().into_iter();
-    runs.filter(|run| run.is_unfinished() && is_of_cluster(run))
+    runs.filter(|run| run.is_unfinished() && is_of_cluster(run) && !was_abandoned(run, observation))
         .map(describe)
         .collect()
+}
+
+/// Whether a recovery has lost its lock on every node, as it does when a colleague abandons it.
+fn was_abandoned(run: &Run, observation: &Observation) -> bool {
+    let has_locked =
+        run.done.iter().any(|(step, _)| *step == StepId::Lock) && run.step != Some(StepId::Unlock);
+    let mut hosts = observation
+        .members
+        .iter()
+        .map(|it| it.process.as_ref()?.host.as_ref());
+    run.operation == Kind::Recover
+        && has_locked
+        && hosts.all(|host| host.is_some_and(|it| it.recovery_run.as_ref() != Some(&run.run)))
 }
