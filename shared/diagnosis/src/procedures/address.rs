@@ -74,8 +74,7 @@ impl<'a> ClusterView<'a> {
         let mut commands = self.address_change_commands(moves);
         let mut final_check = None;
         if needs_recovery {
-            text += " No member can reach another, so these steps recover the cluster at the new \
-                     addresses. They need every node.";
+            text += " These steps need every node, because they recover the cluster.";
             commands.push(self.recover_command_with("").into());
         } else if restarted.iter().any(|it| self.awaits_comparison(it)) {
             text += " No member responds, so they leave etcd stopped. The dry run then compares the \

@@ -55,16 +55,28 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let remedy = view
         .address_change_remedy(&moves)
         .with_effects(view.cure_effects(moves.iter().map(|(it, _)| *it)));
+    // All findings share this line, so that the report fits on one screen if every member has moved.
+    let entries = moves.iter().map(|(member, _)| {
+        let urls = member
+            .listed()
+            .map(|entry| model::url::hosts(&entry.peer_urls));
+        format!(
+            "{} at {}",
+            member.label(),
+            urls.unwrap_or_default().join(" and ")
+        )
+    });
+    let entries = Vec::from_iter(entries).join(", ");
     findings.extend(moves.iter().map(|(member, moved)| Finding {
         need: Need::Procedure,
         remedy: remedy.clone(),
-        ..moved_finding(member, moved)
+        ..moved_finding(member, moved).with_evidence("member list", &entries)
     }));
 }
 
 /// Says whether the member's settings or its entry in the member list has the old address.
 fn moved_finding(member: &MemberView<'_>, moved: &AddressChange) -> Finding {
-    let (name, old) = (member.label(), &moved.old);
+    let old = &moved.old;
     let addresses = member.node_addresses();
     let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
     let new = moved.new.clone().unwrap_or_else(|| addresses.join(" or "));
@@ -73,11 +85,7 @@ fn moved_finding(member: &MemberView<'_>, moved: &AddressChange) -> Finding {
         (false, true) => format!("it is listed at {old}, as after a restore, but advertises {new}"),
         (false, false) => format!("it is listed at {old}, but now advertises {new}"),
     };
-    let listed = member.listed().map(|entry| entry.peer_urls.join(", "));
-    let mut finding = MOVED.finding(member.subject(), cause).with_evidence(
-        "member list",
-        format!("{name} at {}", listed.unwrap_or_default()),
-    );
+    let mut finding = MOVED.finding(member.subject(), cause);
     if member.health.is_healthy() {
         finding = finding.with_severity(Severity::Warning);
     }
