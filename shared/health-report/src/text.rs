@@ -233,7 +233,12 @@ fn finding_body(finding: &Finding, options: ReportOptions) -> String {
     if finding.cause != finding.title {
         write_labelled(&mut out, "cause", &finding.cause, text_width);
     }
-    for line in evidence_lines(finding, options.evidence_limit(), text_width) {
+    // If many members have a cause of their own, those lines take the place of most evidence.
+    let limit = match finding.cause.lines().count() {
+        3.. if !options.all_evidence && !options.is_wide() => 1,
+        _ => options.evidence_limit(),
+    };
+    for line in evidence_lines(finding, limit, text_width) {
         let _ = writeln!(out, "{}{line}", Style::Dim.paint(EVIDENCE_PREFIX));
     }
     // The plan has no step for a finding that only informs.
