@@ -22,6 +22,7 @@ mod quota;
 mod repair;
 mod repair_site;
 mod restart;
+mod setups;
 mod systemd;
 mod top;
 mod user;

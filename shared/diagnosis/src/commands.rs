@@ -116,7 +116,8 @@ impl Commands<'_> {
         let mut processes = self.0.members.iter().filter_map(|m| m.process.as_ref());
         let process = processes.find(|process| process.node.as_deref() == Some(node));
         let reached = process.and_then(|process| self.ssh_host(process));
-        let host = quote(&reached.map_or_else(|| self.ssh_destination(node), str::to_owned));
+        let host =
+            self.ssh_arguments(&reached.map_or_else(|| self.ssh_destination(node), str::to_owned));
         // The remote shell removes one level of quoting.
         if command.contains(['\'', '$']) {
             return format!("ssh {host} sudo {}", quote(command));
@@ -141,9 +142,22 @@ impl Commands<'_> {
         match &member.process {
             Some(_) if self.0.access.via == Via::Local => format!("sudo {command}"),
             Some(process) if process.seen_on.starts_with("ssh://") => {
-                ssh(&process.seen_on, command)
+                ssh(&self.ssh_arguments(&process.seen_on), command)
             }
-            _ => ssh(&self.ssh_destination(host), command),
+            _ => ssh(&self.ssh_arguments(&self.ssh_destination(host)), command),
+        }
+    }
+
+    /// Quotes a destination, and adds the user's jump host.
+    pub(crate) fn ssh_arguments(&self, destination: &str) -> String {
+        match self.flags_for(&[("--ssh-jump", "-J")]).pop() {
+            Some((flag, jump))
+                if destination.rsplit(['/', '@']).next()
+                    != jump.trim_matches('\'').rsplit('@').next() =>
+            {
+                format!("{flag} {jump} {}", quote(destination))
+            }
+            _ => quote(destination),
         }
     }
 
@@ -468,11 +482,11 @@ impl Commands<'_> {
         !self.flags_for(&[(flag, flag)]).is_empty()
     }
 
-    fn on_container(&self, process: &ProcessObservation, verb: &str) -> String {
+    pub(crate) fn on_container(&self, process: &ProcessObservation, verb: &str) -> String {
         self.docker_command(process, &format!("{verb} {}", quote(&process.name)))
     }
 
-    fn docker_command(&self, process: &ProcessObservation, arguments: &str) -> String {
+    pub(crate) fn docker_command(&self, process: &ProcessObservation, arguments: &str) -> String {
         match self.ssh_host(process) {
             Some(_) => self.on_node_of(process, &format!("docker {arguments}")),
             None => format!("{} {arguments}", self.docker_client(process)),
@@ -494,8 +508,8 @@ impl Commands<'_> {
 }
 
 /// Quotes a root command for the remote shell, with the more readable double quotes if safe.
-pub(crate) fn ssh(destination: &str, command: &str) -> String {
-    let (destination, command) = (quote(destination), format!("sudo {command}"));
+fn ssh(destination: &str, command: &str) -> String {
+    let command = format!("sudo {command}");
     let is_special = |c: char| "\"$`!".contains(c) || c.is_control() || !c.is_ascii();
     if command.split(' ').all(|word| quote(word) == word) {
         format!("ssh {destination} {command}")

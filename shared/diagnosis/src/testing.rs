@@ -74,7 +74,7 @@ pub fn certificate(index: usize) -> CertificateFacts {
 pub fn tls(index: usize) -> TlsObservation {
     TlsObservation {
         chain: vec![certificate(index)],
-        verified: Ok(()),
+        verified: Some(Ok(())),
     }
 }
 
@@ -113,6 +113,7 @@ pub fn process(index: usize) -> ProcessObservation {
         },
         log: Probe::NotTried,
         pod: None,
+        setup: model::ProcessSetup::default(),
         host: None,
     }
 }
@@ -226,6 +227,7 @@ pub fn cluster(size: usize) -> Observation {
             from_cache: None,
             notes: Vec::new(),
             without_process: Vec::new(),
+            failed_logins: Vec::new(),
         },
         cluster_id: Some(CLUSTER),
         list_source: ListSource::Linearizable {

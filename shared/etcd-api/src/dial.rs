@@ -34,7 +34,8 @@ pub trait StreamFactory: Send + Sync {
     }
 }
 
-struct Tcp;
+/// Connects directly.
+pub struct Tcp;
 
 #[async_trait]
 impl StreamFactory for Tcp {

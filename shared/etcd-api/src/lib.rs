@@ -22,7 +22,7 @@ pub mod wire;
 pub use async_trait::async_trait;
 pub use certificate::certificate_facts;
 pub use client::{EtcdClient, SnapshotStream};
-pub use dial::{Connection, Dialer, Stream, StreamFactory};
+pub use dial::{Connection, Dialer, Stream, StreamFactory, Tcp};
 pub use endpoint::{Endpoint, is_loopback_or_wildcard};
 pub use error::EtcdError;
 pub use http::{HttpConnection, HttpPage};

@@ -92,7 +92,7 @@ impl ServerCertVerifier for RecordingVerifier {
             EtcdError::ServerCertificate { why, .. } => why,
             _ => error.to_string(),
         };
-        let verified = verdict.as_ref().map(|_| ()).map_err(reason);
+        let verified = Some(verdict.as_ref().map(|_| ()).map_err(reason));
         let chain = std::iter::once(end_entity).chain(intermediates);
         let chain = Vec::from_iter(chain.filter_map(|der| certificate_facts(der).ok()));
         if let Ok(mut slot) = self.recorded.lock() {

@@ -46,3 +46,7 @@ pub use scan::{
     Evidence, ExitReporter, Failure, Hit, Identity, LogStats, PanicTrace, RunSummary, Scan,
 };
 pub use wrapper::parse_line;
+
+/// The TLS server name of a handshake that only reads a certificate. etcd logs it when it rejects that
+/// handshake, so the line can be told from the error of a real client.
+pub const PROBE_SERVER_NAME: &str = "kubectl-etcd-probe.invalid";

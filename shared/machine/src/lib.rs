@@ -4,6 +4,7 @@
 //! `cri` modules use it to query the machine's units and containers.
 
 mod agent;
+pub mod container;
 pub mod cri;
 mod interface;
 #[cfg(target_os = "linux")]

@@ -6,12 +6,17 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::url::{hosts, is_loopback};
+
 /// The settings of an etcd process. [`Self::from_command`] describes their precedence.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EtcdConfig {
     /// Flag name without dashes → value, such as `initial-cluster-state` → `new`.
     pub flags: BTreeMap<String, String>,
     pub config_file: Option<String>,
+    /// etcd's defaults for the settings that `flags` lacks. See [`Self::with_defaults`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub defaults: BTreeMap<String, String>,
     /// The flags that were given on the command line, where etcd rejects unknown ones.
     #[serde(skip)]
     pub on_command_line: Vec<String>,
@@ -19,7 +24,103 @@ pub struct EtcdConfig {
 
 impl EtcdConfig {
     pub fn get(&self, flag: &str) -> Option<&str> {
-        self.flags.get(flag).map(String::as_str)
+        self.flags
+            .get(flag)
+            .or_else(|| self.defaults.get(flag))
+            .map(String::as_str)
+    }
+
+    pub fn name(&self) -> &str {
+        self.get("name").unwrap_or("default")
+    }
+
+    pub fn cluster_token(&self) -> &str {
+        self.get("initial-cluster-token").unwrap_or("etcd-cluster")
+    }
+
+    /// The data directory, which may be relative.
+    pub fn data_dir(&self) -> String {
+        let given = self.get("data-dir").filter(|path| !path.is_empty());
+        given.map_or_else(|| format!("{}.etcd", self.name()), str::to_owned)
+    }
+
+    pub fn has_relative_directory(&self) -> bool {
+        !self.data_dir().starts_with('/')
+            || self.urls("wal-dir").iter().any(|it| !it.starts_with('/'))
+    }
+
+    /// Whether only this machine or container can reach the member's peer URLs.
+    pub fn has_only_local_peers(&self) -> bool {
+        let hosts = hosts(&self.urls("initial-advertise-peer-urls"));
+        !hosts.is_empty()
+            && hosts
+                .iter()
+                .all(|host| is_loopback(host) || host == "0.0.0.0")
+    }
+
+    /// Adds etcd's defaults (server/embed/config.go), and makes its directories absolute. Call it only if these
+    /// are all of the settings. It does nothing if they name a configuration file that was not read.
+    #[must_use]
+    pub fn with_defaults(mut self, working_directory: &str) -> Self {
+        // etcd ignores empty variables.
+        self.flags.retain(|_, value| !value.is_empty());
+        if self.flags.contains_key("config-file") {
+            return self;
+        }
+        self.set_default("name", self.name().to_owned());
+        self.set_default("data-dir", self.data_dir());
+        for flag in ["data-dir", "wal-dir"] {
+            if let Some(path) = self.flags.get_mut(flag).or(self.defaults.get_mut(flag))
+                && !path.starts_with('/')
+            {
+                *path = format!(
+                    "{}/{}",
+                    working_directory.trim_end_matches('/'),
+                    path.trim_start_matches("./")
+                );
+            }
+        }
+        for (listen, advertise, url) in [
+            (
+                "listen-client-urls",
+                "advertise-client-urls",
+                "http://localhost:2379",
+            ),
+            (
+                "listen-peer-urls",
+                "initial-advertise-peer-urls",
+                "http://localhost:2380",
+            ),
+        ] {
+            self.set_default(listen, url.to_owned());
+            // With this listener, etcd advertises the address of its default route, which is not known here.
+            if hosts(&self.urls(listen))
+                .first()
+                .is_none_or(|host| host != "0.0.0.0")
+            {
+                self.set_default(advertise, url.to_owned());
+            }
+        }
+        let uses_discovery = [
+            "discovery",
+            "discovery-srv",
+            "discovery-endpoints",
+            "discovery-config",
+        ]
+        .iter()
+        .any(|flag| self.get(flag).is_some());
+        let urls = self.urls("initial-advertise-peer-urls");
+        if !uses_discovery && !urls.is_empty() {
+            let entries = Vec::from_iter(urls.iter().map(|url| format!("{}={url}", self.name())));
+            self.set_default("initial-cluster", entries.join(","));
+        }
+        self
+    }
+
+    fn set_default(&mut self, flag: &str, value: String) {
+        if self.get(flag).is_none() {
+            self.defaults.insert(flag.to_owned(), value);
+        }
     }
 
     /// The values of a comma-separated flag.
@@ -105,6 +206,26 @@ fn is_boolean(flag: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn defaults_fill_in_only_what_etcd_would_certainly_use() {
+        let config = |line: &str| {
+            EtcdConfig::from_command(line.split(' '), ["ETCD_DATA_DIR="]).with_defaults("/srv/")
+        };
+        assert_eq!(
+            config("--name a").get("initial-cluster"),
+            Some("a=http://localhost:2380")
+        );
+        assert_eq!(config("etcd").get("data-dir"), Some("/srv/default.etcd"));
+        assert_eq!(config("--wal-dir ./w").get("wal-dir"), Some("/srv/w"));
+        for line in [
+            "--config-file /c",
+            "--discovery-srv example.org",
+            "--listen-peer-urls http://0.0.0.0:2380",
+        ] {
+            assert_eq!(config(line).get("initial-cluster"), None, "{line}");
+        }
+    }
 
     #[test]
     fn all_three_spellings_are_read_and_flags_win() {

@@ -36,7 +36,8 @@ pub use manifest::{
     ACTIVE_MANIFEST, ManifestFile, ManifestFolder, MovedManifest, STOPPED_MANIFEST,
 };
 pub use measurement::{
-    CpuLimit, DeviceLoad, DiskWriter, LinkResult, Measurement, NodeLoad, PeerLink, ReadTimes,
+    CpuLimit, DeviceLoad, DiskWriter, IoLimit, LinkResult, Measurement, NodeLoad, PeerLink,
+    ReadTimes,
 };
 pub use member::{
     Alarm, AlarmKind, HashKv, HttpHealth, ListedMember, MemberObservation, MetricSample, Metrics,
@@ -47,11 +48,14 @@ pub use node::{
     NodeObservation,
 };
 pub use observation::{
-    AccessReport, ListSource, OBSERVATION_SCHEMA, Observation, RunState, UnfinishedRun, Via,
+    AccessReport, FailedLogin, ListSource, OBSERVATION_SCHEMA, Observation, RunState,
+    UnfinishedRun, Via,
 };
 pub use pod::{PodEvent, PodFacts, Termination};
 pub use probe::{Probe, ProbeError, ProbeErrorKind};
-pub use process::{LogTail, ProcessKind, ProcessObservation, ProcessState};
+pub use process::{
+    ConfiguredLimit, LogTail, ProcessKind, ProcessObservation, ProcessSetup, ProcessState, Resource,
+};
 pub use raft::{EMPTY_REVISION, REVISION_BUMP, quorum_size};
 pub use storage::{
     DiskEntry, FileAccess, FileSystem, LogContent, Ownership, StorageFacts, StoredRaftState,

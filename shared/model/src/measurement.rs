@@ -40,6 +40,11 @@ pub struct NodeLoad {
     pub major_faults_per_second: Option<f64>,
     /// The limits on etcd's cgroup and those above it.
     pub cpu_limits: Option<Vec<CpuLimit>>,
+    /// The limits in `io.max` of those cgroups, on the devices that they have used.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub io_limits: Vec<IoLimit>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub memory_limits: Vec<crate::ConfiguredLimit>,
     /// The disk that holds the write-ahead log.
     pub device: Option<DeviceLoad>,
     /// etcd's own write rate. If this is unknown, so are the other writers.
@@ -56,6 +61,16 @@ pub struct CpuLimit {
     pub cores: f64,
     /// The share of the scheduler's periods in which the limit was reached.
     pub throttled_share: f64,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct IoLimit {
+    /// The kernel's file that holds the limit.
+    pub file: String,
+    /// The device's numbers and one limit, such as `259:0 wiops=10`.
+    pub setting: String,
+    /// The cgroup's rate, as a share of the limit.
+    pub used_share: f64,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -69,6 +69,20 @@ pub struct AccessReport {
     /// etcd container.
     #[serde(default)]
     pub without_process: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub failed_logins: Vec<FailedLogin>,
+}
+
+/// A node to which ssh could not log in.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedLogin {
+    /// `ssh://[USER@]HOST[:PORT]`.
+    pub destination: String,
+    /// The node's names and addresses.
+    pub names: Vec<String>,
+    pub message: String,
+    /// A node that was reached, as `[USER@]HOST[:PORT]`, if a route through it could help.
+    pub jump_host: Option<String>,
 }
 
 impl AccessReport {
@@ -188,6 +202,8 @@ pub enum ListSource {
     },
     /// From the containers' flags or the manifests, which may not match the real membership.
     Configuration,
+    /// From a stopped member's database, which may be outdated.
+    Files,
     Cache,
     #[default]
     None,

@@ -42,9 +42,51 @@ pub struct ProcessObservation {
     pub pod: Option<PodFacts>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<HostFacts>,
+    #[serde(flatten)]
+    pub setup: ProcessSetup,
+}
+
+/// What the definition of a container or unit says besides etcd's settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ProcessSetup {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub limits: Vec<ConfiguredLimit>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compose_project: Option<String>,
+    /// The stopped containers that a replacement has left in the same Compose service.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub compose_duplicates: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConfiguredLimit {
+    pub resource: Resource,
+    /// The limit as it is written, such as `--cpus 0.5`.
+    pub setting: String,
+    /// Where it is set.
+    pub source: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Resource {
+    Cpu,
+    Memory,
+    Io,
 }
 
 impl ProcessObservation {
+    /// The raft state in its files, if their member list has this process. A restored database may list others.
+    pub fn stored_membership(&self) -> Option<&crate::StoredRaftState> {
+        let storage = self.host.as_ref()?.storage.as_ref()?;
+        let id = storage.identity?.member;
+        storage
+            .raft
+            .as_ref()
+            .filter(|raft| raft.members.iter().any(|it| it.id == id))
+    }
+
     /// Why a stopped service must not simply be started.
     pub fn start_hazard(&self) -> Option<&str> {
         self.error

@@ -31,6 +31,9 @@ pub struct StoredRaftState {
     pub commit_index: u64,
     /// The term of the last entry.
     pub entry_term: u64,
+    /// The member list in the database.
+    #[serde(skip)]
+    pub members: Vec<crate::ListedMember>,
     pub removed_members: Vec<MemberId>,
     /// Whether the database's list of removed members was read. If it was not, `removed_members` has only the
     /// removals that were found at the end of the write-ahead log.

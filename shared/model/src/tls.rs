@@ -11,7 +11,18 @@ pub struct TlsObservation {
     /// The chain that the server sent, leaf first.
     pub chain: Vec<CertificateFacts>,
     /// Whether the chain verifies against the CA in use, now and for this address; the reason if not.
-    pub verified: Result<(), String>,
+    /// `None` if the CA is not known.
+    pub verified: Option<Result<(), String>>,
+}
+
+impl TlsObservation {
+    pub fn is_verified(&self) -> bool {
+        self.verified == Some(Ok(()))
+    }
+
+    pub fn rejection(&self) -> Option<&String> {
+        self.verified.as_ref()?.as_ref().err()
+    }
 }
 
 /// The facts of one certificate; never a key.

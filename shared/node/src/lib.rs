@@ -38,10 +38,10 @@ pub use error::NodeError;
 pub use fatal_line::{fatal_line, log_message};
 pub use kind::{NodeKind, NodeRequest};
 pub use kinds::{KINDS, OpenOutcome, open};
+pub use machine::container::cleanup::remove_all as remove_helper_containers;
+pub use machine::container::names::LABEL as CONTAINER_LABEL;
 pub use manager::{DataAccess, JoinSettings, MemberData, MemberManager, NodeStep, WaitFor};
 pub use static_pod::{kubeconfig_server, leads_to_node};
-pub use transport::docker::cleanup::remove_all as remove_helper_containers;
-pub use transport::docker::names::LABEL as CONTAINER_LABEL;
 pub use view::{
     Leftover, LeftoverKind, MemberDefinition, ProgressCallback, RECOVERY_DIRECTORY, RESCUE_AFTER,
     RESCUE_BEFORE, RunRecord,

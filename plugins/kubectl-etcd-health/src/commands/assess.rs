@@ -103,8 +103,11 @@ pub fn runtime() -> Result<tokio::runtime::Runtime, ShownError> {
     runtime.map_err(|error| ShownError::failed("cannot start the async runtime").caused_by(error))
 }
 
-/// Removes the helper pods that the current thread created.
-pub async fn remove_helper_pods(printer: Printer) {
+/// Removes the helper pods and containers that the current thread created.
+pub async fn remove_helpers(printer: Printer) {
+    for (object, error) in machine::container::cleanup::remove_all().await {
+        printer.warning(&format!("{object} could not be removed: {error}"));
+    }
     for (object, error) in remove_all().await {
         printer.warning(&format!("{object} could not be removed: {error}"));
     }

@@ -13,7 +13,7 @@ use health_report::{ContextReport, FleetReport, OutputFormat, render};
 use kubernetes::{KubeOptions, cluster_roles, current_context};
 use model::Via;
 
-use super::assess::{assess_cluster, exit_code, remove_helper_pods, report_options, runtime};
+use super::assess::{assess_cluster, exit_code, remove_helpers, report_options, runtime};
 use super::check_args::CheckArgs;
 use super::{fleet, watch};
 use crate::exit;
@@ -58,7 +58,7 @@ pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
             outcome = work => outcome,
             () = wait_for_interrupt(args) => Err(ShownError::new(Kind::Interrupted, "interrupted")),
         };
-        remove_helper_pods(printer).await;
+        remove_helpers(printer).await;
         outcome
     })
 }

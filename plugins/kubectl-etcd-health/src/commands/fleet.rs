@@ -18,7 +18,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 use wildmatch::WildMatch;
 
-use super::assess::{assess_cluster, exit_code, remove_helper_pods, report_options, runtime};
+use super::assess::{assess_cluster, exit_code, remove_helpers, report_options, runtime};
 use super::check_args::CheckArgs;
 use crate::exit;
 
@@ -196,7 +196,7 @@ async fn check_in_thread(
                 result = assess_cluster(&args, settings, /* is_thorough */ true) => result,
                 error = stop => Err(error),
             };
-            remove_helper_pods(printer).await;
+            remove_helpers(printer).await;
             result
         });
         // Dropping the runtime would wait for a DNS lookup that hangs.

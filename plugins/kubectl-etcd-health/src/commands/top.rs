@@ -17,7 +17,7 @@ use cluster::access::{Settings, parse_duration, prompt_for_password, settings};
 use cluster::top::read_cluster;
 use usage::{Cause, Report};
 
-use super::assess::{remove_helper_pods, runtime};
+use super::assess::{remove_helpers, runtime};
 use super::db::TextOrJson;
 use crate::exit;
 
@@ -81,7 +81,7 @@ pub fn cmd_top(args: &TopArgs, printer: Printer) -> Result<u8, ShownError> {
             result = run_rounds(args, &settings, printer, &last_exit_code) => result,
             () = shutdown_signal() => last_exit_code.get().ok_or_else(|| ShownError::new(Kind::Interrupted, "interrupted")),
         };
-        remove_helper_pods(printer).await;
+        remove_helpers(printer).await;
         result
     })
 }

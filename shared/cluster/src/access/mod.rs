@@ -20,7 +20,7 @@ pub use settings::{
     ContextFile, DisposableCluster, Environment, Login, NamedTargets, Origin, Settings,
     kube_options, prompt_for_password, settings, targets_kube_context,
 };
-pub use source::docker::container::process_from_inspect;
+pub use source::docker::container::{config_from_file, process_from_inspect};
 pub use source::docker::targets as engine_targets;
 pub use source::machine::logs::{PodLog, file_tail, pod_logs};
 pub use source::machine::{RunningServer, log_has_entry, read_storage, running_servers};

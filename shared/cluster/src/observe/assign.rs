@@ -62,6 +62,7 @@ pub(crate) fn assign(
         let mut client_urls = client_endpoints(&process);
         // A loopback address identifies a process only if there is no other.
         if is_only_process {
+            client_urls.extend(etcd_api::config::endpoints_or_loopback(&process.config));
             let urls = process.config.urls("advertise-client-urls");
             client_urls.extend(
                 urls.iter()

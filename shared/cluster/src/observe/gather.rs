@@ -60,7 +60,7 @@ enum TaskResult {
 pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observation, ShownError> {
     let settings = Arc::clone(&access.settings);
     let mut collector = Collector::new(&access, options)?;
-    let expected = access.expected.clone();
+    let mut expected = access.expected.clone();
     let mut report = access.report.clone();
     // The endpoints that the user named select the target cluster.
     let target = match report.via {
@@ -70,6 +70,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     let manifest_folders = access.manifest_folders.clone();
     collector.run(access).await;
     settings.nodes.check_connections()?;
+    neighbours::reject_separate_servers(&collector.processes)?;
 
     if !settings.include_other_clusters {
         let (processes, probes) = (&mut collector.processes, &mut collector.probes);
@@ -79,6 +80,11 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     }
     let list = collector.choose_member_list(&expected).await;
 
+    // The silence of a container's published port is reported as that of its member.
+    expected
+        .named
+        .endpoints
+        .retain(|it| !settings.nodes.containers.is_alias(it));
     let named_but_unresponsive: Vec<Endpoint> = collector
         .probes
         .iter()

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use base::error::ShownError;
 use etcd_api::{Endpoint, is_loopback_or_wildcard};
 use model::{ListedMember, ProcessObservation};
 
@@ -73,6 +74,25 @@ pub(crate) fn exclude_other_clusters(
          with `--endpoints {}`",
         clients.join(",")
     ))
+}
+
+/// Fails if several machines each run an etcd that only they can reach. Such servers have the same URLs and ids,
+/// so one would be taken for another.
+pub(crate) fn reject_separate_servers(processes: &[ProcessObservation]) -> Result<(), ShownError> {
+    let machines = BTreeSet::from_iter(processes.iter().map(|it| it.seen_on.as_str()));
+    if machines.len() < 2
+        || !processes
+            .iter()
+            .all(|it| it.config.has_only_local_peers() && it.pod.is_none())
+    {
+        return Ok(());
+    }
+    Err(ShownError::usage(format!(
+        "{} each run a separate etcd",
+        Vec::from_iter(machines).join(", ")
+    ))
+    .caused_by("their peer URLs have loopback addresses, so they cannot form one cluster")
+    .with_hint("name one of them at a time"))
 }
 
 /// Merges `new` with every cluster that shares an address with it.

@@ -23,7 +23,11 @@ impl Prober {
             notify(probes.grpc_summary());
             probes
         };
-        let (probes, metrics) = tokio::join!(execs, self.forwarded_metrics(etcdctl, &endpoint));
+        let (probes, metrics, client_tls) = tokio::join!(
+            execs,
+            self.forwarded_metrics(etcdctl, &endpoint),
+            self.forwarded_certificate(etcdctl, &endpoint)
+        );
         let metrics = match probes.header().zip(metrics.value()) {
             Some((header, read)) if !is_sample_of_member(&read.now, header.member_id) => {
                 Probe::Skipped {
@@ -32,7 +36,32 @@ impl Prober {
             }
             _ => metrics,
         };
-        EndpointProbes { metrics, ..probes }
+        EndpointProbes {
+            metrics,
+            client_tls,
+            ..probes
+        }
+    }
+
+    /// etcd presents its certificate before it rejects a client that has none.
+    async fn forwarded_certificate(
+        &self,
+        etcdctl: &PodEtcdctl,
+        endpoint: &Endpoint,
+    ) -> Probe<model::TlsObservation> {
+        let Some(tunnel) = etcdctl.tunnel(endpoint) else {
+            return Probe::NotTried;
+        };
+        let prober = Self {
+            dialer: self.dialer.clone().with_tunnel(tunnel),
+            ..self.clone()
+        };
+        let host = etcd_logs::PROBE_SERVER_NAME.to_owned();
+        let mut probe = prober.probe_tls(&Endpoint { host, ..*endpoint }).await;
+        if let Probe::Answered { value, .. } = &mut probe {
+            value.verified = None;
+        }
+        probe
     }
 
     async fn forwarded_metrics(&self, etcdctl: &PodEtcdctl, endpoint: &Endpoint) -> Probe<Metrics> {
@@ -64,7 +93,7 @@ fn from_etcdctl(answers: EtcdctlAnswers, endpoint: Endpoint) -> EndpointProbes {
         http_health: skipped(),
         http_readyz: skipped(),
         metrics: skipped(),
-        client_tls: skipped(),
+
         ..EndpointProbes::not_probed(endpoint)
     }
 }

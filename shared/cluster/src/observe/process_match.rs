@@ -15,6 +15,8 @@ pub struct MemberToMatch<'a> {
 
 struct UnmatchedProcess {
     process: ProcessObservation,
+    /// Whether all processes are on one machine, so that a loopback address identifies this one.
+    is_on_only_machine: bool,
     /// The member id in its log, which is parsed only if no URL matches.
     logged_member_id: OnceCell<Option<MemberId>>,
 }
@@ -38,10 +40,15 @@ pub fn take_member_processes(
 ) -> Vec<Option<ProcessObservation>> {
     use MatchBy::{ClientUrl, Host, LoggedId, Name, Node, PeerUrl};
     let mut matched: Vec<Option<ProcessObservation>> = list.iter().map(|_| None).collect();
+    let is_on_only_machine = processes
+        .windows(2)
+        .all(|pair| pair[0].seen_on == pair[1].seen_on)
+        && processes.iter().all(|it| it.pod.is_none());
     let mut unmatched: Vec<UnmatchedProcess> = std::mem::take(processes)
         .into_iter()
         .map(|process| UnmatchedProcess {
             process,
+            is_on_only_machine,
             logged_member_id: OnceCell::new(),
         })
         .collect();
@@ -111,6 +118,13 @@ impl UnmatchedProcess {
         let mut advertised = endpoints(&self.process, &["initial-advertise-peer-urls"]).into_iter();
         let peers = peer_endpoints(listed.member);
         advertised.any(|a| peers.iter().any(|b| a.host == b.host && a.port == b.port))
+            || self.is_on_only_machine
+                && self
+                    .process
+                    .config
+                    .urls("initial-advertise-peer-urls")
+                    .iter()
+                    .any(|url| listed.member.peer_urls.contains(url))
     }
 
     fn logged_member_id(&self) -> Option<MemberId> {

@@ -68,6 +68,20 @@ pub fn choose(
         return list;
     }
     let configured = from_configuration(processes);
+    // A shorter stored list may come from a forced start, which the omitted members know nothing about.
+    let stored = processes
+        .iter()
+        .filter_map(ProcessObservation::stored_membership)
+        .max_by_key(|raft| (raft.entry_term, raft.commit_index));
+    if let Some(raft) =
+        stored.filter(|raft| raft.members.len() > configured.members.len().max(cached.len()))
+    {
+        return ReferenceList {
+            cluster_id: None,
+            members: sorted(raft.members.clone()),
+            source: ListSource::Files,
+        };
+    }
     let is_incomplete =
         configured.members.len() > cached.len() && is_outnumbered(cached, processes);
     if cached.is_empty() || is_incomplete {

@@ -116,11 +116,11 @@ async fn resample_stalled_members(observation: &mut Observation, listeners: &Htt
 }
 
 fn machine_of(nodes: &DiscoveredNodes, member: &MemberObservation) -> Option<Arc<dyn Machine>> {
-    let name = &member.listed.as_ref()?.name;
     let process = member.process.as_ref();
     if let Some(machine) = process.and_then(|process| nodes.machine(&process.seen_on)) {
         return Some(machine);
     }
+    let name = &member.listed.as_ref()?.name;
     let node = nodes.all().into_iter().find(|node| node.has_name(name))?;
     node.machine.ok()
 }

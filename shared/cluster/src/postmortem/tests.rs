@@ -55,6 +55,7 @@ fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
             std::time::Duration::ZERO,
         ),
         pod: None,
+        setup: model::ProcessSetup::default(),
         host: None,
     };
     assess(Observation {
@@ -68,6 +69,7 @@ fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
             from_cache: None,
             notes: Vec::new(),
             without_process: Vec::new(),
+            failed_logins: Vec::new(),
         },
         cluster_id: None,
         list_source: ListSource::Configuration,

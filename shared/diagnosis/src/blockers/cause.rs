@@ -207,7 +207,8 @@ fn connection_cause(
     let has_served = observed.answered() || member.log()?.diagnosis.state == MemberState::Serving;
     // An invalid certificate has its own refusal and its own override.
     let mut handshakes = [&observed.peer_tls, &observed.client_tls].into_iter();
-    let has_bad_cert = handshakes.any(|tls| tls.value().is_some_and(|tls| tls.verified.is_err()));
+    let has_bad_cert =
+        handshakes.any(|tls| tls.value().is_some_and(|tls| tls.rejection().is_some()));
     if has_served || has_bad_cert || !view.quorum_holds() {
         return None;
     }

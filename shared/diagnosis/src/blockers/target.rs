@@ -189,7 +189,7 @@ fn invalid_certificate(candidate: &Candidate<'_>) -> Option<Refusal> {
     let observed = candidate.member()?.observed;
     let why = [&observed.peer_tls, &observed.client_tls]
         .into_iter()
-        .find_map(|tls| tls.value()?.verified.as_ref().err())?;
+        .find_map(|tls| tls.value()?.rejection())?;
     let sentence = format!("the certificate of {} is not valid: {why}", observed.label);
     let remedy = "Renew it with the tools of your distribution first.";
     let id = RefusalId::CertificateAddress;

@@ -115,6 +115,10 @@ impl<'a> ClusterView<'a> {
                 blocker.remedy
             );
         }
+        if is_in_compose(member) {
+            finding.remedy.text += " The old container stays in its Compose project, so check again afterwards, and remove it before your next `docker compose` command.";
+            finding = finding.with_command(self.commands().health_command());
+        }
         if self.needs_ssh(member) {
             if self.kubelet_depends_on(member) {
                 finding.remedy.text += " Its kubelet depends on this member, so ssh is required.";
@@ -204,6 +208,17 @@ impl<'a> ClusterView<'a> {
             ),
             _ => return finding,
         };
+        // A host that answers may be the same machine, so a removal must not be the only command.
+        if finding.remedy.commands.is_empty()
+            && member
+                .no_response_error(&[ProbeErrorKind::Refused])
+                .is_some()
+        {
+            finding = finding.with_command(Command::read(
+                self.commands()
+                    .on_member(member.observed, "journalctl --unit etcd --lines 100"),
+            ));
+        }
         if finding.remedy.commands.is_empty() {
             finding.remedy.text += &format!(" {text}");
             return finding.with_commands(commands);
@@ -212,6 +227,16 @@ impl<'a> ClusterView<'a> {
             "Find out why it does not respond.",
             Choice::new(text, commands),
         )
+    }
+
+    pub(super) fn failed_login(&self, member: &MemberView<'_>) -> Option<&'a model::FailedLogin> {
+        let listed = member.listed().filter(|_| !member.is_seen_on_node())?;
+        let hosts = model::url::hosts(&listed.peer_urls);
+        self.observation.access.failed_logins.iter().find(|it| {
+            it.names
+                .iter()
+                .any(|name| *name == listed.name || hosts.contains(name))
+        })
     }
 
     /// Whether the member's machine may have been deleted or rebuilt.
@@ -225,7 +250,10 @@ impl<'a> ClusterView<'a> {
         };
         // A machine that was rebuilt at the same address refuses connections.
         let may_be_rebuilt = matches!(self.observation.access.via, Via::Ssh | Via::Docker)
-            && member.no_response_error(&[Refused]).is_some();
+            && member.no_response_error(&[Refused]).is_some()
+            && self
+                .failed_login(member)
+                .is_none_or(|it| it.jump_host.is_none());
         let connect_error = member.no_response_error(&[DialTimeout, NoRoute, Dns]);
         (connect_error.is_some() || kubelet_may_be_gone || may_be_rebuilt)
             && !member.is_seen_on_node()
@@ -282,7 +310,14 @@ impl<'a> ClusterView<'a> {
             member: member.cli_name(),
             also_remove: also_remove.to_vec(),
         };
-        Command::run(operation, &self.node_access(member))
+        let command = Command::run(operation, &self.node_access(member));
+        match RefusalId::ComposeProject
+            .override_flag()
+            .filter(|_| is_in_compose(member))
+        {
+            Some(flag) => command.overriding(flag),
+            None => command,
+        }
     }
 
     /// Returns the access flags that reach the member's node.
@@ -363,4 +398,12 @@ fn blocker_against_advice(candidate: &Candidate<'_>) -> Option<Refusal> {
         id if id.asks_for_consent() => may_hold_only_copy,
         _ => true,
     })
+}
+
+fn is_in_compose(member: &MemberView<'_>) -> bool {
+    member
+        .observed
+        .process
+        .as_ref()
+        .is_some_and(|it| it.setup.compose_project.is_some())
 }

@@ -15,8 +15,11 @@ use crate::report::{
 pub fn assess(observation: Observation) -> Assessment {
     let view = ClusterView::new(&observation);
     let mut findings = merge_by_cause(&view, view.check_all());
-    let plan = super::proposals::plan(&view, &mut findings);
     let verdict = verdict_of(&view, &findings);
+    if verdict != Verdict::Healthy && findings.iter().all(|it| it.severity == Severity::Info) {
+        findings.insert(0, super::family::access::unexplained(&view));
+    }
+    let plan = super::proposals::plan(&view, &mut findings);
     let summary = summary(&view, verdict, &findings);
     let skipped_checks = skipped_checks(&view);
     let quorum = view.quorum;

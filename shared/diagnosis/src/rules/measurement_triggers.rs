@@ -80,7 +80,9 @@ pub fn stalled_members(view: &ClusterView<'_>) -> Vec<MemberId> {
 /// Whether the cluster has a fault that no measurement would explain better, such as a stopped member.
 pub(super) fn has_known_fault(view: &ClusterView<'_>) -> bool {
     let findings = || merge_by_cause(view, view.check_all());
-    !view.listed().all(|(_, member)| can_measure(view, member))
+    !view
+        .presumed_members()
+        .all(|member| can_measure(view, member))
         || !view.alarms().is_empty()
         || view.has_diverged()
         || findings().iter().any(is_fault_other_than_slowness)
@@ -134,7 +136,7 @@ fn has_sign_of_lag(view: &ClusterView<'_>) -> bool {
             || (finding.id == load::PEER_SLOW.id && finding.severity > Severity::Info)
     };
     findings.iter().any(is_lag)
-        || view.listed().any(|(_, member)| {
+        || view.presumed_members().any(|member| {
             !member.health.is_healthy()
                 || has_delayed_answer(view, member)
                 || has_slow_round_trip(view, member)

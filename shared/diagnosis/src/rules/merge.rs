@@ -81,6 +81,7 @@ pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> 
     attach_complaints(view, &mut findings);
     for finding in &mut findings {
         deduplicate_and_limit(finding);
+        super::limits::name_limits(view, finding);
     }
     sort(&mut findings);
     findings

@@ -13,6 +13,7 @@ mod histogram;
 mod histories;
 mod joins;
 mod latency;
+mod limits;
 pub mod measurement_triggers;
 mod merge;
 mod outage;

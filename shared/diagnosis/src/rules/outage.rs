@@ -6,8 +6,8 @@
 use model::ProcessState;
 
 use super::family::{
-    access, addresses, certificates, expiry, identity, kubelet, kubernetes, membership, process,
-    quorum_loss,
+    access, addresses, bottlenecks, certificates, expiry, identity, kubelet, kubernetes,
+    membership, process, quorum_loss,
 };
 use super::{ClusterView, MemberView, rank};
 use crate::report::{Finding, Severity, Subject};
@@ -21,6 +21,9 @@ const OUTAGE_CAUSES: &[&str] = &[
     kubelet::CGROUPS.id,
     kubelet::PROBE.id,
     kubelet::STOPPED.id,
+    bottlenecks::CPU_LIMIT.id,
+    bottlenecks::IO_LIMIT.id,
+    bottlenecks::PAGING.id,
     process::OOM.id,
 ];
 

@@ -68,6 +68,7 @@ impl Roster {
                 from_cache: None,
                 notes: Vec::new(),
                 without_process: Vec::new(),
+                failed_logins: Vec::new(),
             },
             cluster_id: Some(ClusterId::default()),
             list_source: ListSource::Serializable {

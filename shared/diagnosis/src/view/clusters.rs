@@ -15,7 +15,10 @@ impl ClusterView<'_> {
             ListSource::Linearizable { .. } | ListSource::Serializable { .. } => {
                 self.observation.cluster_id
             }
-            ListSource::Configuration | ListSource::Cache | ListSource::None => None,
+            ListSource::Configuration
+            | ListSource::Files
+            | ListSource::Cache
+            | ListSource::None => None,
         }
     }
 

@@ -12,9 +12,6 @@ use std::collections::BTreeMap;
 use model::{ClusterId, EtcdConfig, MemberId};
 use sha1::{Digest, Sha1};
 
-/// The token etcd uses where none is given (server/embed/config.go).
-const DEFAULT_TOKEN: &str = "etcd-cluster";
-
 /// The ids that a process's flags would produce with an empty data directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BootstrapIds {
@@ -52,14 +49,14 @@ pub fn bootstrap_ids(config: &EtcdConfig) -> Option<BootstrapIds> {
     if list.is_empty() {
         return None;
     }
-    let token = config.get("initial-cluster-token").unwrap_or(DEFAULT_TOKEN);
+    let token = config.cluster_token();
     let mut members = Vec::new();
     for (name, mut urls) in list {
         urls.sort();
         let id = sha1_prefix((urls.concat() + token).as_bytes());
         members.push((name, MemberId(id)));
     }
-    let own_name = config.get("name").unwrap_or("default");
+    let own_name = config.name();
     let own_entry = members.iter().find(|(name, _)| name == own_name);
     Some(BootstrapIds {
         cluster: cluster_id(members.iter().map(|(_, id)| *id)),

@@ -120,6 +120,15 @@ impl<'a> ClusterView<'a> {
             .filter_map(|m| m.observed.listed.as_ref().map(|l| (l, m)))
     }
 
+    /// The listed members or, without a member list, every etcd process.
+    pub(crate) fn presumed_members(&self) -> impl Iterator<Item = &MemberView<'a>> {
+        self.members.iter().filter(|it| self.is_presumed_member(it))
+    }
+
+    pub(crate) fn is_presumed_member(&self, member: &MemberView<'_>) -> bool {
+        member.listed().is_some() || (self.quorum.voters == 0 && member.observed.process.is_some())
+    }
+
     /// Returns the members that report their status under the listed identity.
     pub fn responding_members(&self) -> impl Iterator<Item = &MemberView<'a>> + Clone {
         self.members

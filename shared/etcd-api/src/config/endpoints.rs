@@ -23,12 +23,24 @@ pub fn endpoints_from_config(config: &EtcdConfig) -> Vec<Endpoint> {
     };
     let mut client_urls: Vec<Endpoint> = urls("advertise-client-urls");
     client_urls.extend(urls("listen-client-urls"));
+    // A wildcard listener also answers at the host of the peer URL.
+    let own_peer_urls = urls("initial-advertise-peer-urls");
+    let wildcard = urls("listen-client-urls")
+        .into_iter()
+        .find(|it| matches!(it.host.as_str(), "0.0.0.0" | "::"));
+    client_urls.extend(
+        wildcard
+            .zip(own_peer_urls.first())
+            .map(|(listener, peer)| Endpoint {
+                host: peer.host.clone(),
+                ..listener
+            }),
+    );
     client_urls.retain(is_routable);
     let Some(own_endpoint) = client_urls.first().cloned() else {
         return Vec::new();
     };
     let mut endpoints = vec![own_endpoint.clone()];
-    let own_peer_urls = urls("initial-advertise-peer-urls");
     for pair in config.get("initial-cluster").unwrap_or_default().split(',') {
         let Some((_, url)) = pair.split_once('=') else {
             continue;
@@ -46,6 +58,26 @@ pub fn endpoints_from_config(config: &EtcdConfig) -> Vec<Endpoint> {
         }
     }
     endpoints
+}
+
+/// Like [`endpoints_from_config`], for a caller that can reach the server's loopback address.
+pub fn endpoints_or_loopback(config: &EtcdConfig) -> Vec<Endpoint> {
+    let routable = endpoints_from_config(config);
+    if !routable.is_empty() {
+        return routable;
+    }
+    let listeners = config
+        .urls("listen-client-urls")
+        .into_iter()
+        .flat_map(|url| Endpoint::parse(&url, /* default_tls */ false));
+    let on_loopback = |listener: Endpoint| match listener.host.as_str() {
+        "0.0.0.0" | "::" => Endpoint {
+            host: "127.0.0.1".to_owned(),
+            ..listener
+        },
+        _ => listener,
+    };
+    listeners.take(1).map(on_loopback).collect()
 }
 
 #[cfg(test)]

@@ -8,6 +8,6 @@ mod file;
 mod same_cluster;
 
 pub use certificates::certificate_paths;
-pub use endpoints::endpoints_from_config;
+pub use endpoints::{endpoints_from_config, endpoints_or_loopback};
 pub use file::parse_config_file;
 pub use same_cluster::{in_target_cluster, may_share_cluster};

@@ -34,7 +34,7 @@ pub fn in_target_cluster(configs: &[&EtcdConfig], ports: &[u16]) -> Vec<bool> {
 pub fn may_share_cluster(one: &EtcdConfig, other: &EtcdConfig) -> bool {
     // A server with the same name or files counts even if it is from another cluster, so that the conflict
     // is reported.
-    let is_shared = |flag: &str| one.get(flag).is_some() && one.get(flag) == other.get(flag);
+    let is_shared = |flag: &str| one.flags.contains_key(flag) && one.get(flag) == other.get(flag);
     if is_shared("name") || is_shared("data-dir") {
         return true;
     }

@@ -2,7 +2,7 @@
 
 //! Reads the raft state of a database on another machine. It fetches only a few pages.
 
-use super::SmallBucket;
+use super::{Member, SmallBucket};
 use crate::layout::{BranchElement, BucketHeader, LeafElement, PageHeader, PageKind};
 use crate::meta_pages::read_metas;
 
@@ -14,6 +14,7 @@ const MAX_PAGES: u64 = 32;
 #[derive(Debug, PartialEq, Eq)]
 pub enum DatabaseState {
     Readable {
+        members: Vec<Member>,
         /// The ids, in hex.
         removed_members: Vec<String>,
         applied_index: u64,
@@ -45,6 +46,10 @@ where
     // give an id from that list to a new member.
     let ids = removed.into_keys().filter(|id| !members.contains_key(id));
     Some(DatabaseState::Readable {
+        members: members
+            .values()
+            .filter_map(|value| Member::parse(value))
+            .collect(),
         removed_members: ids
             .map(|id| String::from_utf8(id).ok())
             .collect::<Option<_>>()?,

@@ -206,6 +206,10 @@ impl<'c> Scanner<'c> {
             return Some(other);
         }
         self.update_stats_and_time(line);
+        if line.text.contains(crate::PROBE_SERVER_NAME) {
+            self.stats.recognized_lines += 1;
+            return None;
+        }
         let producer = line.meta.producer;
         if matches!(producer, Producer::Rancher | Producer::RancherExit) {
             self.stats.platform = Some(Platform::Rancher);

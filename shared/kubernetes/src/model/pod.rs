@@ -110,6 +110,32 @@ pub fn etcd_pod(pod: &Pod) -> Option<EtcdPod> {
     etcd_pod_with_container(pod, container)
 }
 
+fn limits(container: &Container) -> Vec<model::ConfiguredLimit> {
+    let limit = |(resource, name)| {
+        Some(model::ConfiguredLimit {
+            resource,
+            setting: format!(
+                "resources.limits.{name}: {}",
+                container
+                    .resources
+                    .as_ref()?
+                    .limits
+                    .as_ref()?
+                    .get::<str>(name)?
+                    .0
+            ),
+            source: "the pod's manifest".to_owned(),
+        })
+    };
+    [
+        (model::Resource::Cpu, "cpu"),
+        (model::Resource::Memory, "memory"),
+    ]
+    .into_iter()
+    .filter_map(limit)
+    .collect()
+}
+
 /// Describes the etcd that runs in `container`. Returns `None` if the pod has no spec.
 pub(crate) fn etcd_pod_with_container(pod: &Pod, container: &Container) -> Option<EtcdPod> {
     let spec = pod.spec.as_ref()?;
@@ -157,6 +183,10 @@ pub(crate) fn etcd_pod_with_container(pod: &Pod, container: &Container) -> Optio
         log: Probe::NotTried,
         host: None,
         pod: Some(pod_facts(pod, etcd_status)),
+        setup: model::ProcessSetup {
+            limits: limits(container),
+            ..Default::default()
+        },
     };
     Some(EtcdPod {
         process,

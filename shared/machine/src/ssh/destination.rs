@@ -13,6 +13,8 @@ pub struct Destination {
     /// An IPv6 address has no brackets here.
     pub host: String,
     pub port: Option<u16>,
+    /// The host through which ssh connects.
+    pub jump: Option<Box<Self>>,
 }
 
 impl Destination {
@@ -20,7 +22,11 @@ impl Destination {
     pub fn arguments(&self) -> Vec<String> {
         let port = self.port.map(|port| ["-p".to_owned(), port.to_string()]);
         let target = format!("{}{}", self.user_prefix(), self.host);
-        port.into_iter().flatten().chain([target]).collect()
+        let jump = self
+            .jump
+            .iter()
+            .map(|jump| ["-J".to_owned(), jump.authority()]);
+        jump.chain(port).flatten().chain([target]).collect()
     }
 
     /// Replaces the host. Host names also come from the cluster, so they are checked here.
@@ -33,6 +39,20 @@ impl Destination {
             host: host.to_owned(),
             ..self.clone()
         })
+    }
+
+    /// `[USER@]HOST[:PORT]`.
+    pub fn authority(&self) -> String {
+        self.to_string().split_off("ssh://".len())
+    }
+
+    #[must_use]
+    pub fn through(&self, jump: Option<&Self>) -> Self {
+        let jump = jump.filter(|jump| (&jump.host, jump.port) != (&self.host, self.port));
+        Self {
+            jump: jump.cloned().map(Box::new),
+            ..self.clone()
+        }
     }
 
     fn user_prefix(&self) -> String {
@@ -77,6 +97,7 @@ impl FromStr for Destination {
             user: user.map(str::to_owned),
             host: String::new(),
             port,
+            jump: None,
         };
         login.with_host(unbracketed.unwrap_or(host))
     }

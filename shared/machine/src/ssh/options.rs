@@ -58,8 +58,8 @@ impl SshOptions {
         let timeout_seconds = self.connect_timeout.as_secs().max(1);
         let mut command = Command::new("ssh");
         command
-            // Request no terminal (`-T`), and forward neither X11 (`-x`) nor ports.
-            .args(["-T", "-x", "-oClearAllForwardings=yes"])
+            // Request no terminal (`-T`), and forward no agent (`-a`), X11 (`-x`) or ports.
+            .args(["-T", "-a", "-x", "-oClearAllForwardings=yes"])
             .args(["-oServerAliveInterval=10", "-oServerAliveCountMax=3"])
             // This client is killed at the end, so other sessions must not depend on it.
             // `ControlPersist` would also discard what a jump host's client prints.

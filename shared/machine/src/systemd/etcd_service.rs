@@ -81,8 +81,7 @@ impl EtcdService {
             arguments.iter().map(String::as_str),
             environment.iter().map(String::as_str),
         );
-        // etcd ignores empty variables.
-        config.flags.retain(|_, value| !value.is_empty());
+
         // A leading `!` or `-` means that the directory may be missing.
         let working_directory = unit.get("WorkingDirectory").trim_start_matches(['!', '-']);
         let mut config_text = None;
@@ -98,6 +97,12 @@ impl EtcdService {
                 .ok_or_else(|| UnitError::new(setting, "is not a YAML mapping"))?;
             config_text = Some(text);
         }
+        // A process reports its working directory without symbolic links, and the two are compared.
+        let mut base = working_directory.to_owned();
+        if config.has_relative_directory() && !base.is_empty() {
+            base = machine.real_path(&base).await.unwrap_or(base);
+        }
+        let config = config.with_defaults(&base);
         Ok(Self {
             launcher: launcher.to_vec(),
             binary: binary.clone(),

@@ -4,6 +4,7 @@
 
 mod command;
 mod etcd_service;
+mod limits;
 mod pending;
 mod rancher;
 mod rancher_join;

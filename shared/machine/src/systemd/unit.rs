@@ -176,6 +176,7 @@ impl Unit {
             config: EtcdConfig::default(),
             log: Probe::NotTried,
             pod: None,
+            setup: model::ProcessSetup::default(),
             host: None,
         }
     }

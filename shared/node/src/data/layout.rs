@@ -35,11 +35,6 @@ pub struct AsideDir {
     pub source_data_dir: String,
 }
 
-/// etcd's default where `--data-dir` is not given (server/embed/config.go).
-fn default_data_dir(config: &EtcdConfig) -> String {
-    format!("{}.etcd", config.get("name").unwrap_or("default"))
-}
-
 /// The paths of etcd's files as the helper sees them. In a Docker container these are the paths in
 /// etcd's settings. Otherwise they are paths on the node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -68,8 +63,7 @@ impl DataPaths {
                 format!("{}/{path}", working_dir.trim_end_matches('/'))
             }
         };
-        let data = config.get("data-dir").filter(|path| !path.is_empty());
-        let data_dir = absolute(&data.map_or_else(|| default_data_dir(config), str::to_owned));
+        let data_dir = absolute(&config.data_dir());
         let member = format!("{data_dir}/member");
         let wal = config.get("wal-dir").filter(|path| !path.is_empty());
         // A WAL inside `member/` is renamed with it.

@@ -4,10 +4,10 @@
 //! replacement set aside under another name, and the helper that holds the database lock.
 
 use docker_client::{Engine, EngineError, ListFilter};
+use machine::container::names as helper_names;
 use serde_json::Value;
 
 use super::names;
-use crate::transport::docker::names as helper_names;
 
 const CONCURRENT_INSPECTS: usize = 8;
 

@@ -19,6 +19,7 @@ use containers::recreate::{
 use docker_client::{EngineError, ListFilter};
 use jiff::Timestamp;
 use machine::Machine;
+use machine::container::{cleanup, names as helper_names};
 use model::ProcessState;
 use serde_json::Value;
 
@@ -27,7 +28,7 @@ use super::node::{DockerNode, Template};
 use super::{definition, mounts, names, script};
 use crate::data::{self, DataInspection};
 use crate::quota::{Direction, QuotaChange, QuotaPlan};
-use crate::transport::docker::{cleanup, names as helper_names};
+
 use crate::view::NodeView;
 use crate::{
     DataAccess, JoinSettings, Leftover, LeftoverKind, MemberData, MemberDefinition, MemberManager,

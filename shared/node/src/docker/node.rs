@@ -105,12 +105,12 @@ impl DockerNode {
     ) -> Template {
         let config = process_from_inspect(&inspect, self.engine.host()).config;
         let file = SettingsFile::read(&self.engine, &inspect, &config).await;
-        let config = settings_file::effective_settings(config, file.as_ref());
+        let config = settings_file::effective_settings(&inspect, config, file.as_ref());
         let readable_file = file.as_ref().and_then(|file| file.as_ref().ok());
         self.cache.borrow_mut().settings_path =
             readable_file.and_then(|file| file.node_path.clone());
         let mut missing_flags = vec!["initial-cluster-state", "initial-cluster"];
-        missing_flags.retain(|flag| config.get(flag).is_none());
+        missing_flags.retain(|flag| !config.flags.contains_key(*flag));
         self.cache.borrow_mut().missing_flags = missing_flags;
         let working_dir = inspect["Config"]["WorkingDir"].as_str().unwrap_or_default();
         let mut paths = DataPaths::from_config(&config, working_dir);

@@ -3,8 +3,8 @@
 //! Reads the `--config-file` of etcd in a container, and checks that a replacement could edit it. The node
 //! helper makes that edit from another container, so the file must be on a bind mount or a volume.
 
+use cluster::access::config_from_file;
 use docker_client::{Engine, EntryKind};
-use etcd_api::config::parse_config_file;
 use model::EtcdConfig;
 use planner::RefusalId;
 use serde_json::{Value, json};
@@ -78,13 +78,14 @@ fn helper_mount(mount: &mounts::Mount, path: &str) -> Option<(Value, String)> {
 
 /// The effective settings. With a config file, etcd ignores flags and the environment.
 pub(super) fn effective_settings(
+    inspect: &Value,
     config: EtcdConfig,
     file: Option<&Result<SettingsFile, String>>,
 ) -> EtcdConfig {
     let Some(Ok(file)) = file else {
         return config;
     };
-    parse_config_file(&file.path, &file.text).unwrap_or(config)
+    config_from_file(inspect, &file.path, &file.text).unwrap_or(config)
 }
 
 /// Explains why the config file cannot be changed safely, or returns `None` if it can.

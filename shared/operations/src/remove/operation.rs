@@ -123,7 +123,7 @@ impl Operation for Removal {
         // If no member responds, the list can lack the id of a member that joined later.
         let is_list_unknown = matches!(
             self.state.observation.list_source,
-            ListSource::Configuration | ListSource::Cache | ListSource::None
+            ListSource::Configuration | ListSource::Files | ListSource::Cache | ListSource::None
         );
         let is_still_listed =
             is_list_reliable && (is_list_unknown || !self.ids_to_remove().is_empty());

@@ -35,7 +35,10 @@ impl Replacement {
             // the old process would otherwise start with an empty data directory.
             ListSource::Serializable { .. } => is_listed && is_data_in_place,
             // No member responds, and these sources can lack the id of a member that joined later.
-            ListSource::Configuration | ListSource::Cache | ListSource::None => {
+            ListSource::Configuration
+            | ListSource::Files
+            | ListSource::Cache
+            | ListSource::None => {
                 let done = self.context.run().done;
                 is_data_in_place && !done.iter().any(|(step, _)| *step == StepId::Remove)
             }

@@ -118,6 +118,7 @@ fn absent_process(node_view: &NodeView) -> ProcessObservation {
         config: node_view.settings.clone(),
         log: Probe::NotTried,
         pod: None,
+        setup: model::ProcessSetup::default(),
         host: None,
     }
 }

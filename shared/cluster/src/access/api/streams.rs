@@ -14,7 +14,7 @@ use kubernetes::{ApiDiscovery, KubeTarget};
 use model::{Distribution, KubernetesObservation};
 
 /// The time that the API server and a busy kubelet need to open a session.
-const PORT_FORWARD_OVERHEAD: Duration = Duration::from_secs(4);
+pub(super) const PORT_FORWARD_OVERHEAD: Duration = Duration::from_secs(4);
 /// The time needed to start the helper binary in its pod.
 const EXEC_OVERHEAD: Duration = Duration::from_secs(8);
 

@@ -27,6 +27,10 @@ pub struct AccessArgs {
     #[arg(long, value_name = "[NODE=]DESTINATION", conflicts_with_all = ["docker_host", "docker_context", "local"], help_heading = "Access")]
     pub ssh: Vec<SshArg>,
 
+    /// Reach the other nodes through this one, as `ssh -J` does
+    #[arg(long, value_name = "DESTINATION", help_heading = "Access")]
+    pub ssh_jump: Option<machine::ssh::Destination>,
+
     /// Use this access method instead of choosing one automatically
     #[arg(long, value_enum, value_name = "METHOD", help_heading = "Access")]
     pub via: Option<ViaArg>,
@@ -82,6 +86,9 @@ impl AccessArgs {
         self.docker.push_flags(&mut flags);
         for ssh in &self.ssh {
             push_flag(&mut flags, "--ssh", &ssh.to_string());
+        }
+        if let Some(jump) = &self.ssh_jump {
+            push_flag(&mut flags, "--ssh-jump", &jump.authority());
         }
         if let Some(via) = self.via().and_then(|via| via.to_possible_value()) {
             push_flag(&mut flags, "--via", via.get_name());

@@ -34,6 +34,30 @@ impl DiscoveredNode {
         self.names.iter().any(|known| known == name)
     }
 
+    /// The address at which the node's etcd listens for an endpoint that has the node's name. Debian resolves its
+    /// own name to 127.0.1.1, where etcd may not listen.
+    fn listen_address(&self, endpoint: &Endpoint) -> Option<String> {
+        let is_own_name = self.has_name(&endpoint.host)
+            && endpoint.host != "localhost"
+            && endpoint.host.parse::<std::net::IpAddr>().is_err();
+        let config = &self.installation.as_ref().filter(|_| is_own_name)?.config;
+        let urls = [
+            config.urls("listen-client-urls"),
+            config.urls("listen-peer-urls"),
+        ]
+        .concat();
+        let mut listeners = urls
+            .iter()
+            .flat_map(|url| Endpoint::parse(url, /* default_tls */ true));
+        Some(
+            listeners
+                .find(|it| {
+                    it.port == endpoint.port && !etcd_api::is_loopback_or_wildcard(&it.host)
+                })?
+                .host,
+        )
+    }
+
     fn connected_machine(&self) -> Option<Arc<dyn Machine>> {
         let machine = self.machine.clone().ok();
         machine.filter(|machine| machine.check_connection().is_ok())
@@ -44,6 +68,7 @@ impl DiscoveredNode {
 /// however often it observes the cluster.
 #[derive(Clone, Default)]
 pub struct DiscoveredNodes {
+    pub(crate) containers: super::ContainerRoutes,
     nodes: Arc<Mutex<Vec<DiscoveredNode>>>,
     /// The endpoints whose dial timed out during the discovery, so that a check waits for them only once.
     dial_failures: Arc<Mutex<Vec<(Endpoint, EtcdError)>>>,
@@ -101,7 +126,7 @@ impl DiscoveredNodes {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -125,7 +150,8 @@ impl StreamFactory for DiscoveredNodes {
         let mut nodes = self.all();
         // The member's own node comes first, because false sorts before true.
         nodes.sort_by_key(|node| !node.has_name(&endpoint.host));
-        let socket = Socket::Tcp(&endpoint.host, endpoint.port);
+        let listener = nodes.first().and_then(|node| node.listen_address(endpoint));
+        let socket = Socket::Tcp(listener.as_ref().unwrap_or(&endpoint.host), endpoint.port);
         let stream = match nodes.iter().find_map(DiscoveredNode::connected_machine) {
             Some(machine) => machine.connect(socket).await,
             None => Err(std::io::Error::other("all ssh connections were lost")),

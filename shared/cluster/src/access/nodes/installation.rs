@@ -4,7 +4,7 @@
 
 use base::error::ShownError;
 use etcd_api::Endpoint;
-use etcd_api::config::endpoints_from_config;
+use etcd_api::config::endpoints_or_loopback;
 use machine::Machine;
 use model::{Distribution, EtcdConfig, MovedManifest};
 use net::{Pem, TlsError, TlsMaterial};
@@ -61,15 +61,11 @@ impl Installation {
 
     /// Returns the configured client endpoints, or else the machine's loopback address.
     pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
-        let configured = endpoints_from_config(&self.config);
+        let configured = endpoints_or_loopback(&self.config);
         if !configured.is_empty() {
             return configured;
         }
-        let urls = self.config.get("listen-client-urls").unwrap_or_default();
-        let mut urls = urls.split(',');
-        let listener = urls.find_map(|url| Endpoint::parse(url, /* default_tls */ false).ok());
-        let default = (self.certificates.is_some(), 2379);
-        let (tls, port) = listener.map_or(default, |listener| (listener.tls, listener.port));
+        let (tls, port) = (self.certificates.is_some(), 2379);
         let host = "127.0.0.1".to_owned();
         vec![Endpoint { tls, host, port }]
     }

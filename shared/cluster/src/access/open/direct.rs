@@ -14,7 +14,7 @@ use crate::access::source::docker;
 
 impl Opener {
     /// Uses the endpoints that the user gave as the `seeds`, which are the ones to probe first.
-    pub(super) fn open_endpoints(mut self) -> Result<Access, ShownError> {
+    pub(super) async fn open_endpoints(mut self) -> Result<Access, ShownError> {
         let seeds = endpoints::seeds(&self.settings)?;
         if seeds.is_empty() {
             return Err(
@@ -34,10 +34,17 @@ impl Opener {
         };
         let tls = self.given_tls.clone();
         self.named.endpoints.clone_from(&seeds);
-        // The endpoints are known, so any Docker engines only report the state of their containers.
-        // The receiver for the containers' configurations is therefore dropped.
-        let (config_sender, _) = mpsc::unbounded_channel();
+        let (config_sender, mut configs) = mpsc::unbounded_channel();
         let processes = self.query_engines(&config_sender, /* nodes */ &[], &seeds)?;
+        drop(config_sender);
+        // The members on a single engine may be in a private network, and the engine then provides the routes.
+        if self.settings.docker_hosts.len() <= 1 {
+            let _ = tokio::time::timeout(
+                self.settings.dial_timeout * super::opener::LOGIN_TIMEOUT_FACTOR,
+                configs.recv(),
+            )
+            .await;
+        }
         Ok(Access {
             processes: processes.unwrap_or_else(|| receiver_with([])),
             kubernetes: self.kubernetes_in_background(),
@@ -93,6 +100,9 @@ impl Opener {
                 error: why,
             } = result
             {
+                if why.id() == Some(docker::SEVERAL_CLUSTERS) {
+                    return why;
+                }
                 error = error.caused_by(message_with_source(&source_url, &why));
             }
         }

@@ -90,7 +90,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         silent_hosts: SilentHosts::default(),
     };
     match via {
-        Via::Endpoints => opener.open_endpoints(),
+        Via::Endpoints => opener.open_endpoints().await,
         Via::Docker => opener.open_docker().await,
         Via::Local => opener.open_local(local).await,
         Via::Ssh => opener.open_ssh().await,

@@ -67,6 +67,7 @@ impl Opener {
         let limit = self.settings.command_timeout;
         let options = self.discovery_options(/* seeds */ &[]);
         let node_survey = survey(&machine, Some(&installation), &tls, options, limit).await;
+        node_survey.tls?;
         // If the user named Docker engines, their containers are reported instead of local processes. Nothing
         // receives from `config_sender`, because the endpoints and certificates are already known.
         let (config_sender, _) = mpsc::unbounded_channel();
@@ -128,6 +129,7 @@ impl Opener {
     ) -> Result<Access, ShownError> {
         let settings = Arc::clone(&self.settings);
         let tls = client_tls(&visits, &self.given_tls)?;
+        let failed_logins = failed_logins(&visits, &settings);
         let (mut seeds, mut manifest_folders, mut process_results) =
             (Vec::new(), Vec::new(), Vec::new());
         let (mut reached_hosts, mut distribution) = (Vec::new(), None);
@@ -170,11 +172,30 @@ impl Opener {
         let mut access = self.build_access(source, seeds, tls, known.cached);
         access.processes = receiver_with(process_results);
         access.kubernetes = known.kubernetes;
-        access.streams = Some(Arc::new(settings.nodes.clone()));
+        access.report.failed_logins = failed_logins;
         access.manifest_folders = manifest_folders;
         access.report.distribution = distribution;
         Ok(access)
     }
+}
+
+fn failed_logins(visits: &[NodeVisit], settings: &Settings) -> Vec<model::FailedLogin> {
+    let reached = visits
+        .iter()
+        .find(|it| it.survey.is_some() && settings.ssh_jump.is_none());
+    let failure = |visit: &NodeVisit| {
+        let error = visit.node.machine.as_ref().err()?;
+        Some(model::FailedLogin {
+            destination: visit.destination.to_string(),
+            names: visit.node.names.clone(),
+            message: error.message().to_owned(),
+            // A rejected key or user is a usage error, which another route does not cure.
+            jump_host: reached
+                .filter(|_| error.kind() == base::error::Kind::Unknown)
+                .map(|it| it.destination.authority()),
+        })
+    };
+    visits.iter().filter_map(failure).collect()
 }
 
 /// Returns the first node's error with its hint, followed by the other nodes' messages.

@@ -17,6 +17,7 @@ use super::kube_task::{KubeTask, receiver_with};
 use super::{Access, CacheKeys, ExpectedCluster, Topology, TopologyCache};
 use crate::access::nodes::client_certificate::drop_unusable;
 use crate::access::settings::disposable::PublishedPortStreams;
+use crate::access::settings::{Origin, endpoints};
 use crate::access::source::docker::{self, ContainerConfig};
 use crate::access::{NamedTargets, Settings, SilentHosts, SourceResult};
 
@@ -95,6 +96,15 @@ impl Opener {
             dial_timeout: settings.dial_timeout,
             label: disposable.map(|cluster| cluster.label.clone()),
             ports: seeds.iter().map(|endpoint| endpoint.port).collect(),
+            named_endpoints: match settings.endpoints_origin == Origin::Flag
+                || self.via == Via::Endpoints
+            {
+                true => endpoints::seeds(settings).unwrap_or_default(),
+                false => Vec::new(),
+            },
+            skips_private_containers: false,
+            routes: settings.nodes.containers.clone(),
+            helper: settings.helper.clone(),
             include_other_clusters: settings.include_other_clusters,
             silent_hosts: self.silent_hosts.clone(),
         }
@@ -131,11 +141,12 @@ impl Opener {
                 from_cache,
                 notes: self.notes.clone(),
                 without_process: Vec::new(),
+                failed_logins: Vec::new(),
             },
             cache_keys,
             seeds,
             tls,
-            streams: disposable_cluster_streams(&self.settings),
+            streams: Some(streams(&self.settings, self.via)),
             etcdctl: None,
             manifest_folders: Vec::new(),
             login: self.settings.login.clone(),
@@ -148,8 +159,13 @@ impl Opener {
     }
 }
 
-/// Connects through the published Docker ports if this is a rehearsal's temporary cluster.
-fn disposable_cluster_streams(settings: &Settings) -> Option<Arc<dyn StreamFactory>> {
-    let cluster = settings.disposable.clone()?;
-    Some(Arc::new(PublishedPortStreams(cluster)))
+fn streams(settings: &Settings, via: Via) -> Arc<dyn StreamFactory> {
+    match (settings.disposable.clone(), via) {
+        (Some(cluster), _) => Arc::new(PublishedPortStreams(cluster)),
+        (None, Via::Ssh) => settings
+            .nodes
+            .containers
+            .before(Arc::new(settings.nodes.clone())),
+        (None, _) => settings.nodes.containers.before(Arc::new(etcd_api::Tcp)),
+    }
 }

@@ -236,6 +236,7 @@ mod tests {
                 from_cache: None,
                 notes: Vec::new(),
                 without_process: Vec::new(),
+                failed_logins: Vec::new(),
             },
             cluster_id: Some(ClusterId(id)),
             list_source: ListSource::default(),

@@ -51,6 +51,7 @@ pub struct Settings {
     pub docker_origin: Origin,
     pub ssh: Vec<SshArg>,
     pub ssh_origin: Origin,
+    pub ssh_jump: Option<machine::ssh::Destination>,
     pub helper: HelperSource,
     /// The machines reached with these settings. [`open`](crate::access::open) fills it.
     pub nodes: DiscoveredNodes,
@@ -154,6 +155,7 @@ impl Settings {
             docker_origin,
             ssh,
             ssh_origin,
+            ssh_jump: args.ssh_jump.clone(),
             helper: HelperSource::default(),
             nodes: DiscoveredNodes::default(),
             kube: args.kube.clone(),

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{CpuLimit, DeviceLoad, DiskWriter, NodeLoad};
+use model::{ConfiguredLimit, CpuLimit, DeviceLoad, DiskWriter, IoLimit, NodeLoad, Resource};
 
 use super::paths::{Cgroup, CounterPaths};
 
@@ -91,6 +91,17 @@ impl CounterInterval {
                 column(text.rsplit_once(')')?.1, 9)
             }),
             cpu_limits: can_read_cgroups.then(|| cpu_limits.collect()),
+            io_limits: groups
+                .iter()
+                .flat_map(|group| self.io_limits(group))
+                .collect(),
+            memory_limits: groups
+                .iter()
+                .flat_map(|group| {
+                    ["memory.max", "memory.high"].map(|file| self.memory_limit(group, file))
+                })
+                .flatten()
+                .collect(),
             // A partition competes with the rest of its disk, so prefer the disk, its parent in `/sys`.
             device: paths.device.as_ref().and_then(|directory| {
                 self.device(&format!("{directory}/.."))
@@ -118,6 +129,52 @@ impl CounterInterval {
             file: path(quota_file),
             cores: number(quota_file, 0)? / period,
             throttled_share: (throttled_periods * period / 1e6).min(1.0),
+        })
+    }
+
+    /// Each line of `io.max` and `io.stat` has a device, and then pairs such as `wiops=10`.
+    fn io_limits(&self, group: &Cgroup) -> Vec<IoLimit> {
+        let [file, usage] = ["io.max", "io.stat"].map(|name| format!("{}/{name}", group.directory));
+        let mut limits = Vec::new();
+        for (device, pairs) in self
+            .now
+            .get(&file)
+            .unwrap_or_default()
+            .lines()
+            .filter_map(|line| line.split_once(' '))
+        {
+            for (key, counter) in [
+                ("wiops=", "wios="),
+                ("wbps=", "wbytes="),
+                ("riops=", "rios="),
+                ("rbps=", "rbytes="),
+            ] {
+                let used = |text: &str| {
+                    number_after(
+                        text.lines()
+                            .find(|line| line.split(' ').any(|word| word == device))?,
+                        counter,
+                    )
+                };
+                if let Some((limit, rate)) = number_after(pairs, key).zip(self.rate(&usage, used)) {
+                    limits.push(IoLimit {
+                        file: file.clone(),
+                        setting: format!("{device} {key}{limit}"),
+                        used_share: rate / limit.max(1.0),
+                    });
+                }
+            }
+        }
+        limits
+    }
+
+    fn memory_limit(&self, group: &Cgroup, file: &str) -> Option<ConfiguredLimit> {
+        let source = format!("{}/{file}", group.directory);
+        let bytes = column(self.now.get(&source)?, 0)?;
+        Some(ConfiguredLimit {
+            resource: Resource::Memory,
+            setting: base::human::human_bytes(bytes as i64),
+            source,
         })
     }
 

@@ -32,7 +32,17 @@ impl CounterPaths {
             add(device, &["stat", "uevent", "../stat", "../uevent"]);
         }
         for group in &self.cpu_groups {
-            add(&group.directory, &["cpu.stat", "cpu.max"]);
+            add(
+                &group.directory,
+                &[
+                    "cpu.stat",
+                    "cpu.max",
+                    "io.stat",
+                    "io.max",
+                    "memory.max",
+                    "memory.high",
+                ],
+            );
             add(&group.directory, &["cpu.cfs_quota_us", "cpu.cfs_period_us"]);
         }
         add("/proc", &["*/io", "*/comm"]);

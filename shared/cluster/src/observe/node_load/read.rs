@@ -44,8 +44,19 @@ async fn find_counter_paths(
     machine: &dyn Machine,
     member: &MemberObservation,
 ) -> Option<CounterPaths> {
-    let listed = member.listed.as_ref()?;
-    let servers = running_servers(machine).await.ok()?;
+    let listed = diagnosis::view::Target::new(member.listed.as_ref(), member.process.as_ref());
+    let mut servers = running_servers(machine).await.ok()?;
+    // Containers in separate networks can have the same settings.
+    if let Some(id) = member
+        .process
+        .as_ref()
+        .filter(|_| servers.len() > 1)
+        .and_then(|it| it.id.as_ref())
+    {
+        servers.sort_by_key(|server| {
+            server.pid.to_string() != *id && !(id.len() == 64 && server.cgroups.contains(id))
+        });
+    }
     let by_url = servers.iter().find(|server| {
         let urls = server.config.urls("initial-advertise-peer-urls");
         urls.iter().any(|url| listed.peer_urls.contains(url))

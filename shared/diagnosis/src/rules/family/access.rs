@@ -21,6 +21,7 @@ pub(crate) const FAMILY: Family = Family {
         AUTH,
         LOGIN_TIMEOUT,
         ONLY_LEARNER,
+        UNEXPLAINED,
         FROM_CACHE,
     ],
     check,
@@ -129,6 +130,18 @@ const ONLY_LEARNER: Rule = Rule {
     remedy: "Add a voting member to the access flags.",
     reference: "https://etcd.io/docs/latest/learning/design-learner/",
 };
+const UNEXPLAINED: Rule = Rule {
+    id: "cause-unknown",
+    title: "the check could not confirm that the cluster works",
+    severity: Severity::Warning,
+    rank: rank::INDEPENDENT,
+    condition: "the verdict is not healthy, and no other finding says why",
+    authority: "kubectl-etcd",
+    meaning: "The requests failed in different ways, or in a way that no rule describes.",
+    remedy: "Compare these errors with etcd's log. Change no member until you know the cause.",
+    reference: "docs/guides/access.md",
+};
+
 const FROM_CACHE: Rule = Rule {
     id: "access-from-cache",
     title: "the list of members comes from the cache",
@@ -261,4 +274,28 @@ fn errors_of_kind(view: &ClusterView<'_>, kinds: &[ProbeErrorKind]) -> Vec<Evide
         })
     };
     view.members.iter().filter_map(error_of).collect()
+}
+
+pub(crate) fn unexplained(view: &ClusterView<'_>) -> Finding {
+    let mut finding = UNEXPLAINED.finding(Subject::Access, "the cause is unknown");
+    for member in view.members.iter().filter(|it| !it.health.is_healthy()) {
+        let reason = member
+            .api_error()
+            .map(|it| it.message.as_str())
+            .or(member.health.reason());
+        finding = finding
+            .with_evidence(member.label(), reason.unwrap_or_default())
+            .with_commands(
+                member
+                    .observed
+                    .process
+                    .iter()
+                    .map(|it| view.commands().log_command(it)),
+            );
+    }
+    if finding.remedy.commands.is_empty() {
+        finding.remedy.text +=
+            " To include the log, run the check with `--ssh USER@HOST` for a node that runs etcd.";
+    }
+    finding
 }

@@ -18,7 +18,7 @@ use crate::rules::latency::{
 use crate::rules::past_slowness::CURRENT_LINE_SECONDS;
 use crate::rules::{ClusterView, MemberView, Rule, rank};
 
-pub(super) const CPU_LIMIT: Rule = Rule {
+pub(crate) const CPU_LIMIT: Rule = Rule {
     id: "cpu-limit",
     title: "a CPU limit slows etcd down",
     severity: Severity::Warning,
@@ -29,6 +29,14 @@ pub(super) const CPU_LIMIT: Rule = Rule {
     remedy: "Remove or raise the limit.",
     reference: "docs/reference/slowness.md",
 };
+pub(crate) const IO_LIMIT: Rule = Rule {
+    id: "io-limit",
+    title: "an I/O limit slows etcd down",
+    condition: "the member is slow, and its cgroup uses half of a limit in io.max",
+    meaning: "The kernel delays etcd's reads or writes, however fast the disk is.",
+    ..CPU_LIMIT
+};
+
 pub(super) const STARVED: Rule = Rule {
     id: "cpu-starved",
     title: "etcd has to wait for a CPU",
@@ -38,7 +46,7 @@ pub(super) const STARVED: Rule = Rule {
     remedy: "Move other workloads off the node or its hypervisor, or give it more CPUs.",
     ..CPU_LIMIT
 };
-pub(super) const PAGING: Rule = Rule {
+pub(crate) const PAGING: Rule = Rule {
     id: "memory-paging",
     title: "etcd is short of memory and waits for paging",
     condition: "the member is slow, has 20 major page faults a second, and memory pressure is 10 % \
@@ -76,6 +84,7 @@ const LACK_OF_CPU: &str = "a lack of CPU";
 pub(super) fn local_cause(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Finding> {
     cpu_limit(view, latency)
         .or_else(|| paging(latency))
+        .or_else(|| io_limit(latency))
         .or_else(|| slow_writes(view, latency))
         .or_else(|| expensive_requests(view, latency))
 }
@@ -117,6 +126,22 @@ fn cpu_limit(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Findin
     } else {
         finding
     })
+}
+
+fn io_limit(latency: &Latency<'_, '_>) -> Option<Finding> {
+    let limit = latency
+        .node?
+        .io_limits
+        .iter()
+        .max_by(|a, b| a.used_share.total_cmp(&b.used_share))?;
+    let cause = format!(
+        "{} sets {}, and {} of that was used",
+        sanitize(&limit.file),
+        sanitize(&limit.setting),
+        format_percent(limit.used_share.min(1.0))
+    );
+    (limit.used_share >= 0.5 && latency.may_be_slow())
+        .then(|| IO_LIMIT.finding(latency.member.subject(), cause))
 }
 
 fn paging(latency: &Latency<'_, '_>) -> Option<Finding> {

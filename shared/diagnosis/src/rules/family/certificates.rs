@@ -218,11 +218,11 @@ fn foreign_issuers(ports: &[Port<'_>], kind: &str, findings: &mut Vec<Finding>) 
         .iter()
         .copied()
         .find(|issuer| count(issuer) * 2 > ports.len());
-    let any_verified = ports.iter().any(|p| p.tls.verified.is_ok());
+    let any_verified = ports.iter().any(|p| p.tls.is_verified());
     for port in &ports {
         let Some(leaf) = port.leaf() else { continue };
         // Another issuer is fine if the certificate verifies: it is an intermediate of the same CA.
-        let Err(reason) = &port.tls.verified else {
+        let Some(reason) = port.tls.rejection() else {
             continue;
         };
         let has_other_issuer = majority_issuer.is_some_and(|issuer| issuer != leaf.issuer);
@@ -264,5 +264,5 @@ fn says_unknown_ca(reason: &str) -> bool {
 pub(super) fn are_verified(member: &MemberView<'_>) -> bool {
     let seen = [&member.observed.client_tls, &member.observed.peer_tls];
     let mut observed = seen.iter().filter_map(|probe| probe.value()).peekable();
-    observed.peek().is_some() && observed.all(|tls| tls.verified.is_ok())
+    observed.peek().is_some() && observed.all(|tls| tls.is_verified())
 }

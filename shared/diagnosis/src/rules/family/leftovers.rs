@@ -11,7 +11,7 @@ use crate::rules::{ClusterView, Family, MemberView, Rule, parse_initial_cluster,
 
 pub(crate) const FAMILY: Family = Family {
     name: "left-over flags",
-    rules: &[FORCE_NEW, DISCOVERY],
+    rules: &[FORCE_NEW, DISCOVERY, COMPOSE_DUPLICATE],
     check,
 };
 
@@ -41,6 +41,19 @@ const DISCOVERY: Rule = Rule {
     reference: "https://etcd.io/docs/latest/op-guide/clustering/",
 };
 
+const COMPOSE_DUPLICATE: Rule = Rule {
+    id: "compose-duplicate",
+    title: "a replaced container is still in its Compose project",
+    severity: Severity::Warning,
+    rank: rank::INDEPENDENT,
+    condition: "a member is healthy, and the container that it had before a repair has Compose labels",
+    authority: "kubectl-etcd",
+    meaning: "Docker cannot remove a label, so Compose sees two containers for one service.",
+    remedy: "Remove the old container before your next `docker compose` command. That deletes its log and any \
+             old data outside its volumes.",
+    reference: "docs/reference/access.md",
+};
+
 const DISCOVERY_FLAGS: &[&str] = &[
     "discovery",
     "discovery-srv",
@@ -54,6 +67,26 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let Some(etcd_process) = &member.observed.process else {
             continue;
         };
+        let duplicates = &etcd_process.setup.compose_duplicates;
+        // A rollback of an unfinished run needs the old container.
+        if !duplicates.is_empty()
+            && member.health.is_healthy()
+            && view.observation.unfinished_runs.is_empty()
+        {
+            let names = base::shell::join(duplicates.iter().map(String::as_str));
+            let remove = view
+                .commands()
+                .docker_command(etcd_process, &format!("rm {names}"));
+            findings.push(
+                COMPOSE_DUPLICATE
+                    .finding(
+                        member.subject(),
+                        "Compose could start both containers, or keep only the old one",
+                    )
+                    .with_evidence("containers", names)
+                    .with_command(remove),
+            );
+        }
         let source = format!("settings of {}", process::evidence_source(etcd_process));
         if etcd_process.config.is_true("force-new-cluster") {
             let cause = "its next restart would remove all other members";

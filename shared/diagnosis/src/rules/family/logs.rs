@@ -57,7 +57,7 @@ const MAX_HEALTHY_RANK: u8 = rank::INDEPENDENT + 5;
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in &view.members {
         let Some(log) = member.log() else { continue };
-        if member.listed().is_none() {
+        if !view.is_presumed_member(member) {
             findings.extend(unlisted_finding(view, member, log));
         } else if member.health.is_healthy() {
             let problems = log.problems();
@@ -225,7 +225,7 @@ fn healthy_finding(
 }
 
 /// Explains why an unlisted process crashed: it was removed, or it keeps failing, as when its settings do not
-/// match the entry that was added for it. One that stays stopped is reported only if it logged its removal.
+/// match the entry that was added for it. One that stays stopped affects the verdict only if it logged its removal.
 fn unlisted_finding(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
@@ -235,10 +235,13 @@ fn unlisted_finding(
     let process = member.observed.process.as_ref()?;
     let has_exited_without_removal =
         process.state == ProcessState::Exited && !member.has_logged_removal();
-    if !log.is_crash_cause(cause) || has_exited_without_removal {
+    if !log.is_crash_cause(cause) {
         return None;
     }
     let mut finding = to_finding(view, member, log, cause);
+    if has_exited_without_removal {
+        return Some(super::process::of_non_member(finding));
+    }
     finding.severity = Severity::Degraded;
     finding.rank = CRASH_RANK;
     Some(add_catalogue_remedy(view, member, log, cause, finding))

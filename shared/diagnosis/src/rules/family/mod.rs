@@ -6,7 +6,7 @@
 pub mod access;
 pub mod addresses;
 pub mod alarms;
-mod bottlenecks;
+pub mod bottlenecks;
 pub mod certificates;
 pub mod clock;
 pub mod consistency;

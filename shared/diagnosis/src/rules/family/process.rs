@@ -182,7 +182,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             continue;
         };
         findings.extend(moved_manifests(view, member));
-        if member.listed().is_none() {
+        if !view.is_presumed_member(member) {
+            findings.extend(out_of_memory(view, member, process).map(of_non_member));
             let ambiguous = ambiguous_process(view, member, process);
             findings.extend(ambiguous.or_else(|| unlisted_process(view, member, process)));
             continue;
@@ -222,6 +223,14 @@ impl<'a> MemberView<'a> {
     pub fn displaced_database(&self) -> Option<&'a str> {
         self.host()?.displaced_database.as_deref()
     }
+}
+
+/// Reports the failure of a process that is no member, without affecting the verdict or the plan.
+pub(super) fn of_non_member(finding: Finding) -> Finding {
+    finding
+        .with_severity(Severity::Info)
+        .with_rank(rank::INDEPENDENT)
+        .with_remedy("It is not in the member list, so this does not affect the cluster.")
 }
 
 fn displaced_data(

@@ -54,7 +54,7 @@ const REFUSED: Rule = Rule {
     remedy: "Check the etcd process and its log on that host.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
-const NO_ANSWER: Rule = Rule {
+pub(crate) const NO_ANSWER: Rule = Rule {
     id: "member-no-answer",
     title: "the member accepts connections but does not respond",
     severity: Severity::Degraded,
@@ -156,7 +156,7 @@ const NOT_CHECKED: Rule = Rule {
 };
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    for (_, member) in view.listed() {
+    for member in view.presumed_members() {
         if !member.health.is_healthy() {
             findings.extend(no_response(view, member).or_else(|| failed_read(view, member)));
         }
@@ -289,6 +289,20 @@ fn failed_read(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
     Some(advise(view, member, finding))
 }
 
+/// Says how to reach a node whose host answers its peers, but to which ssh could not log in.
+fn advise_login(view: &ClusterView<'_>, login: &model::FailedLogin, finding: Finding) -> Finding {
+    let (finding, commands) = (
+        finding.with_evidence("ssh", &login.message),
+        view.commands(),
+    );
+    match &login.jump_host {
+        Some(jump) => finding.with_remedy(format!("ssh cannot reach its node from here, but the node answers {jump}. Check again through that host."))
+            .with_command(Command::check(format!("{} --ssh-jump {}", commands.health_command(), quote(jump)))),
+        None => finding.with_remedy("Its node shows the cause. Make the ssh login work, and then check again.")
+            .with_commands([Command::read(format!("ssh {} true", commands.ssh_arguments(&login.destination))), commands.health_command()]),
+    }
+}
+
 /// Says how to start a kubeadm member for which a check over ssh saw no pod.
 fn advise_on_missing_pod(
     view: &ClusterView<'_>,
@@ -341,6 +355,9 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: Finding) -> 
         let ping =
             host(member.endpoint()).map(|host| Command::read(format!("ping -c 3 {}", quote(host))));
         return view.advise_removal_if_gone(finding.with_commands(ping), member);
+    }
+    if let Some(login) = view.failed_login(member) {
+        return view.advise_removal_if_gone(advise_login(view, login, finding), member);
     }
     if finding.id == REFUSED.id {
         finding = advise_on_missing_pod(view, member, finding);

@@ -17,6 +17,7 @@ pub(crate) const FAMILY: Family = Family {
     rules: &[
         bottlenecks::CONTENDED,
         bottlenecks::CPU_LIMIT,
+        bottlenecks::IO_LIMIT,
         bottlenecks::STARVED,
         bottlenecks::PAGING,
         bottlenecks::EXPENSIVE,
@@ -82,12 +83,16 @@ const SECOND_CAUSE_RANK: u8 = rank::INDEPENDENT + 9;
 /// Adds the measured causes and removes the findings that they explain. If the leader is the slow
 /// member, the advice begins with moving the leadership.
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    let members = view.listed().map(|(_, member)| member);
+    let members = view.presumed_members();
     let latencies = Vec::from_iter(members.filter_map(Latency::from_member));
     let mut causes = links::findings(view);
     let has_link_fault = !causes.is_empty();
     if !view.quorum_is_lost() {
         causes.extend(member_causes(view, &latencies, has_link_fault));
+    } else {
+        // Without a quorum every member is delayed, so only a silent one can be blamed.
+        let silent = latencies.iter().filter(|it| !it.member.observed.answered());
+        causes.extend(silent.filter_map(|it| bottlenecks::local_cause(view, it)));
     }
     let times_out = |finding: &Finding| TIMEOUTS.contains(&finding.id.as_str());
     // An alarm also makes /health and /readyz fail, so `TIMEOUTS` count only if no alarm is active.
@@ -185,7 +190,7 @@ fn member_causes(
 
 /// Makes the cause `Degraded`, and ranks it higher, if the member is a voter and clients are affected.
 fn set_rank_and_severity(cause: &mut Finding, member: &MemberView<'_>, clients_time_out: bool) {
-    if member.is_voter()
+    if !member.observed.is_learner()
         && (clients_time_out || !member.health.is_healthy() || member.responds_slowly())
     {
         (cause.severity, cause.rank) = (Severity::Degraded, DEGRADING_CAUSE_RANK);

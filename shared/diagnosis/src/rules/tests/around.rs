@@ -72,7 +72,7 @@ fn a_certificate_of_another_ca() {
             &mut member.peer_tls
         };
         if let Probe::Answered { value, .. } = probe {
-            value.verified = Err("not signed by the CA in use".to_owned());
+            value.verified = Some(Err("not signed by the CA in use".to_owned()));
         }
     }
     let member = member_mut(&mut observation, 2);
@@ -96,7 +96,9 @@ fn an_intermediate_of_the_same_ca_is_accepted() {
 fn another_ca_with_the_same_name_is_reported() {
     let mut observation = cluster(3);
     if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 2).peer_tls {
-        value.verified = Err("the certificate was not signed by the CA given".to_owned());
+        value.verified = Some(Err(
+            "the certificate was not signed by the CA given".to_owned()
+        ));
     }
     assert_eq!(top_finding_id(observation), "cert-foreign");
 }

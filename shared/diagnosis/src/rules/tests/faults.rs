@@ -208,11 +208,12 @@ fn break_certificate(observation: &mut Observation, kind: ProbeErrorKind) {
             let certificate = &mut value.chain[0];
             if kind == ProbeErrorKind::CertificateExpired {
                 certificate.not_after = "2026-11-19T08:00:00Z".parse().unwrap();
-                value.verified = Err("it has expired".to_owned());
+                value.verified = Some(Err("it has expired".to_owned()));
             } else {
                 certificate.issuer = "CN=other-ca".to_owned();
-                value.verified =
-                    Err("it is signed by another CA, not the specified one".to_owned());
+                value.verified = Some(Err(
+                    "it is signed by another CA, not the specified one".to_owned()
+                ));
             }
         }
     }

@@ -46,7 +46,7 @@ fn issuer_problem(certificate: &OwnCertificate, state: &TargetState) -> Option<S
         false => &healthy_member.client_tls,
     };
     // This tool may have been given another CA than the one for this port. The check is then skipped.
-    let ca_verified_port = tls.value().is_some_and(|tls| tls.verified.is_ok());
+    let ca_verified_port = tls.value().is_some_and(|tls| tls.is_verified());
     if !ca_verified_port {
         return None;
     }

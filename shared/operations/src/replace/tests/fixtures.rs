@@ -107,6 +107,7 @@ fn observation(members: Vec<MemberObservation>) -> Observation {
             from_cache: None,
             notes: Vec::new(),
             without_process: Vec::new(),
+            failed_logins: Vec::new(),
         },
         cluster_id: Some(CLUSTER),
         list_source: ListSource::Linearizable {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reaches the metrics listener of a pod, which needs no client certificate if it is plain HTTP.
+//! Reaches what a pod offers without a client certificate: plain HTTP metrics, and the start of a TLS handshake.
 
 use std::time::Duration;
 
@@ -11,6 +11,29 @@ use model::EtcdConfig;
 
 /// The metrics listener of RKE2 and k3s, whose configuration file the Kubernetes API does not show.
 pub const RANCHER_METRICS_URL: &str = "http://127.0.0.1:2381";
+
+pub(super) struct PodTunnel {
+    pub target: std::sync::Arc<KubeTarget>,
+    pub namespace: String,
+    pub pod: String,
+}
+
+#[async_trait::async_trait]
+impl etcd_api::StreamFactory for PodTunnel {
+    async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, etcd_api::EtcdError> {
+        match port_forward(&self.target, &self.namespace, &self.pod, endpoint.port).await {
+            Ok(stream) => Ok(Box::new(stream)),
+            Err(error) => Err(etcd_api::EtcdError::NoRoute {
+                endpoint: self.pod.clone(),
+                why: error.to_string(),
+            }),
+        }
+    }
+
+    fn overhead(&self) -> Duration {
+        crate::access::api::streams::PORT_FORWARD_OVERHEAD
+    }
+}
 
 /// Returns a stream and the listener that it leads to, or the reason why there is none.
 pub(super) async fn open(

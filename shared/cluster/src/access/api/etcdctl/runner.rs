@@ -121,6 +121,16 @@ impl PodEtcdctl {
         metrics_port::open(&self.target, pod, self.command_timeout).await
     }
 
+    /// Returns a tunnel that leads every connection to the pod of `endpoint`.
+    pub(crate) fn tunnel(&self, endpoint: &Endpoint) -> Option<Arc<dyn etcd_api::StreamFactory>> {
+        let pod = self.pod_at(endpoint)?;
+        Some(Arc::new(super::metrics_port::PodTunnel {
+            target: Arc::clone(&self.target),
+            namespace: pod.namespace.clone(),
+            pod: pod.name.clone(),
+        }))
+    }
+
     /// Starts the first probe of every running member in the background.
     pub(crate) fn start_probes(&self) {
         let Ok(mut early_probes) = self.batch.early_probes.lock() else {

@@ -4,8 +4,15 @@
 
 use etcd_api::config::certificate_paths;
 use jiff::Timestamp;
-use model::{EtcdConfig, Probe, ProcessKind, ProcessObservation, ProcessState};
+use model::{
+    ConfiguredLimit, EtcdConfig, Probe, ProcessKind, ProcessObservation, ProcessSetup,
+    ProcessState, Resource,
+};
 use serde_json::Value;
+
+use crate::access::nodes::mounts::{host_path, mounts};
+
+const BITNAMI_SCRIPT: &str = "/opt/bitnami/scripts/etcd/run.sh";
 
 /// Whether an entry of `GET /containers/json` may be an etcd server.
 ///
@@ -23,19 +30,48 @@ pub fn may_be_etcd(list_entry: &Value) -> bool {
     if let Some(name) = label("io.rancher.rke.container.name") {
         return name == "etcd";
     }
-    let program = command.split_whitespace().next().unwrap_or_default();
-    let program = program.trim_matches(['"', '\'']);
-    if program.rsplit('/').next() == Some("etcd") {
+    if label(machine::container::names::LABEL).is_some() {
+        return false;
+    }
+    if runs_etcd(command.split_whitespace()) || command.contains(BITNAMI_SCRIPT) {
         return true;
     }
-    // etcd may be started by a shell (`sh -c "exec etcd …"`) or by an entrypoint script.
-    let image = list_entry["Image"].as_str().unwrap_or_default();
+    // An entrypoint script can hide the program.
     let mut bare_names = strings(&list_entry["Names"]).map(|name| name.trim_start_matches('/'));
     let is_etcd_name = |name: &str| {
         name.strip_prefix("etcd")
             .is_some_and(|rest| rest.chars().all(|c| c.is_ascii_digit()))
     };
-    bare_names.any(is_etcd_name) || (image.contains("etcd") && command.contains("etcd --"))
+    bare_names.any(is_etcd_name)
+}
+
+/// Whether a command starts etcd itself, or passes it to a shell, an init process or an entrypoint script.
+fn runs_etcd<'a>(words: impl Iterator<Item = &'a str>) -> bool {
+    const STARTERS: [&str; 9] = [
+        "exec",
+        "-c",
+        "-ec",
+        "-ce",
+        "--",
+        "&&",
+        "tini",
+        "dumb-init",
+        "env",
+    ];
+    let mut may_be_program = true;
+    for word in words {
+        let name = word
+            .trim_matches(['"', '\''])
+            .rsplit('/')
+            .next()
+            .unwrap_or_default();
+        if name == "etcd" && may_be_program {
+            return true;
+        }
+        may_be_program =
+            STARTERS.contains(&name) || name.contains("entrypoint") || name.ends_with(';');
+    }
+    false
 }
 
 /// Whether a command line runs etcd's gRPC proxy or its gateway, neither of which is a member.
@@ -56,15 +92,93 @@ pub fn config_from_inspect(inspect: &Value) -> EtcdConfig {
     for word in command {
         // With `sh -c "etcd --name …"`, the flags are inside one argument.
         if word.contains("etcd ") && word.contains("--") {
-            arguments.extend(word.split_whitespace());
+            arguments.extend(
+                word.split_whitespace()
+                    .filter(|it| *it != "\\")
+                    .map(|it| it.trim_matches(['"', '\''])),
+            );
         } else {
             arguments.push(word);
         }
     }
-    EtcdConfig::from_command(arguments, strings(&inspect["Config"]["Env"]))
+    let mut environment = Vec::from_iter(strings(&inspect["Config"]["Env"]));
+    let is_bitnami = arguments.contains(&BITNAMI_SCRIPT);
+    if is_bitnami {
+        // The script supplies two defaults, and overrides the data directory (Bitnami's etcd-env.sh).
+        environment.splice(
+            ..0,
+            [
+                "ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379",
+                "ETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.1:2379",
+            ],
+        );
+        environment.push("ETCD_DATA_DIR=/bitnami/etcd/data");
+        const FILE: &str = "/opt/bitnami/etcd/conf/etcd.yaml";
+        if host_path(&mounts(inspect), FILE).is_some() {
+            arguments.extend(["--config-file", FILE]);
+        }
+    }
+    // The options of a shell or an init process are not etcd's.
+    let program = (0..arguments.len()).find(|last| runs_etcd(arguments[..=*last].iter().copied()));
+    let config = EtcdConfig::from_command(arguments.split_off(program.unwrap_or(0)), environment);
+    match is_bitnami || program.is_some() {
+        true => config.with_defaults(working_directory(inspect)),
+        false => config,
+    }
 }
 
-fn strings(array: &Value) -> impl Iterator<Item = &str> {
+/// Parses the text of the container's `--config-file`.
+pub fn config_from_file(inspect: &Value, path: &str, text: &str) -> Option<EtcdConfig> {
+    Some(etcd_api::config::parse_config_file(path, text)?.with_defaults(working_directory(inspect)))
+}
+
+fn working_directory(inspect: &Value) -> &str {
+    inspect["Config"]["WorkingDir"].as_str().unwrap_or_default()
+}
+
+fn limits(inspect: &Value) -> Vec<ConfiguredLimit> {
+    let number = |key: &str| inspect["HostConfig"][key].as_f64().filter(|it| *it > 0.0);
+    let mut found = Vec::new();
+    found.extend(number("NanoCpus").map(|it| (Resource::Cpu, format!("--cpus {}", it / 1e9))));
+    found.extend(number("CpuQuota").map(|it| (Resource::Cpu, format!("--cpu-quota {it}"))));
+    found.extend(number("Memory").map(|it| {
+        (
+            Resource::Memory,
+            format!("--memory {:.0}m", it / 1_048_576.0),
+        )
+    }));
+    for (key, flag) in [
+        ("ReadBps", "read-bps"),
+        ("WriteBps", "write-bps"),
+        ("ReadIOps", "read-iops"),
+        ("WriteIOps", "write-iops"),
+    ] {
+        let devices = inspect["HostConfig"][format!("BlkioDevice{key}")]
+            .as_array()
+            .into_iter()
+            .flatten();
+        found.extend(devices.map(|it| {
+            (
+                Resource::Io,
+                format!(
+                    "--device-{flag} {}:{}",
+                    it["Path"].as_str().unwrap_or_default(),
+                    it["Rate"]
+                ),
+            )
+        }));
+    }
+    found
+        .into_iter()
+        .map(|(resource, setting)| ConfiguredLimit {
+            resource,
+            setting,
+            source: "the container's options".to_owned(),
+        })
+        .collect()
+}
+
+pub(super) fn strings(array: &Value) -> impl Iterator<Item = &str> {
     let items = array.as_array().into_iter().flatten();
     items.filter_map(Value::as_str)
 }
@@ -124,6 +238,11 @@ pub fn process_from_inspect(inspect: &Value, seen_on: &str) -> ProcessObservatio
         config: config_from_inspect(inspect),
         log: Probe::NotTried,
         pod: None,
+        setup: ProcessSetup {
+            limits: limits(inspect),
+            compose_project: text(&inspect["Config"]["Labels"]["com.docker.compose.project"]),
+            compose_duplicates: Vec::new(),
+        },
         host: None,
     }
 }
@@ -142,6 +261,18 @@ mod tests {
     #[test]
     fn only_etcd_server_containers_match() {
         let cases = [
+            (
+                json!({"Names": ["/db"], "Command": "/bin/sh /entrypoint.sh etcd --name a"}),
+                true,
+            ),
+            (
+                json!({"Names": ["/db"], "Command": "/entrypoint.sh /opt/bitnami/scripts/etcd/run.sh"}),
+                true,
+            ),
+            (
+                json!({"Names": ["/app"], "Command": "server --store etcd --port 1"}),
+                false,
+            ),
             (
                 json!({"Names": ["/etcd2"], "Command": "sh -c 'exec etcd grpc-proxy start --a'"}),
                 false,

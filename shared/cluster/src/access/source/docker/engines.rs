@@ -9,20 +9,22 @@ use docker_client::{
     Engine, EngineError, EngineOptions, EntryKind, Environment, ListFilter, resolve,
 };
 use etcd_api::Endpoint;
-use etcd_api::config::{endpoints_from_config, in_target_cluster, parse_config_file};
+use etcd_api::config::in_target_cluster;
 use futures_util::future::join;
-use model::{EtcdConfig, LogTail, Probe, ProbeErrorKind, ProcessObservation, ProcessState};
+use model::{EtcdConfig, LogTail, Probe, ProbeErrorKind, ProcessObservation};
 use net::{Pem, TlsMaterial};
 use serde_json::Value;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
 use super::container::{
-    client_certificate_paths, config_from_inspect, may_be_etcd, process_from_inspect,
+    client_certificate_paths, config_from_file, config_from_inspect, may_be_etcd,
+    process_from_inspect,
 };
+use super::selection::{EtcdContainer, one_for_each_member, select_scope};
 use crate::access::args::DockerHostArg;
 use crate::access::nodes::silent_hosts::SilentHosts;
-use crate::access::nodes::{SourceResult, client_certificate};
+use crate::access::nodes::{ContainerRoutes, SourceResult, client_certificate};
 use crate::access::settings::named::NamedNode;
 
 /// Enough log lines for the last run of a crash loop, with its panic and goroutine traces.
@@ -60,7 +62,7 @@ impl EngineTarget {
 
 /// A container's etcd configuration, which is available before its log has been read.
 pub struct ContainerConfig {
-    pub config: EtcdConfig,
+    pub endpoints: Vec<Endpoint>,
     /// The client certificates that were read from the container.
     pub tls: Option<TlsMaterial>,
 }
@@ -116,8 +118,11 @@ pub fn targets(
     Ok(targets)
 }
 
-/// Returns the inspect data of an engine's etcd containers, optionally filtered by a `key=value` label.
-async fn etcd_containers(engine: &Engine, label: Option<&str>) -> Result<Vec<Value>, EngineError> {
+/// Returns an engine's etcd containers, optionally filtered by a `key=value` label.
+async fn etcd_containers(
+    engine: &Engine,
+    label: Option<&str>,
+) -> Result<Vec<EtcdContainer>, EngineError> {
     let label = label.map(|label| ("label".to_owned(), label.to_owned()));
     let filter = ListFilter {
         all: true,
@@ -128,7 +133,10 @@ async fn etcd_containers(engine: &Engine, label: Option<&str>) -> Result<Vec<Val
     for entry in listed.iter().filter(|entry| may_be_etcd(entry)) {
         if let Some(id) = entry["Id"].as_str() {
             match engine.inspect_container(id).await {
-                Ok(inspect) => containers.push(inspect),
+                Ok(inspect) => {
+                    let config = read_config(engine, id, &inspect).await;
+                    containers.push(EtcdContainer::new(inspect, config));
+                }
                 // The container was removed between the two calls.
                 Err(EngineError::NotFound { .. }) => {}
                 Err(error) => return Err(error),
@@ -136,58 +144,6 @@ async fn etcd_containers(engine: &Engine, label: Option<&str>) -> Result<Vec<Val
         }
     }
     Ok(one_for_each_member(containers))
-}
-
-/// Keeps one container for each member: a running one, or else the newest. Earlier replacements and the
-/// kubelet both leave stopped containers behind.
-fn one_for_each_member(mut containers: Vec<Value>) -> Vec<Value> {
-    let rank = |inspect: &Value| {
-        use ProcessState::{Paused, Restarting, Running};
-        let state = process_from_inspect(inspect, /* seen_on */ "").state;
-        let is_alive = matches!(state, Running | Paused | Restarting);
-        let created_at = inspect["Created"].as_str().unwrap_or_default();
-        (is_alive, created_at.to_owned())
-    };
-    containers.sort_by_key(|inspect| std::cmp::Reverse(rank(inspect)));
-    let mut seen_keys = Vec::new();
-    containers.retain(|inspect| {
-        let config = config_from_inspect(inspect);
-        let key = (
-            config.get("name").unwrap_or("default").to_owned(),
-            ["data-dir", "listen-client-urls"]
-                .map(|flag| config.get(flag).unwrap_or_default().to_owned()),
-            // If the settings are in a file, the mounts distinguish the members.
-            match &config.config_file {
-                Some(file) => {
-                    // Docker lists the mounts in no fixed order.
-                    let mounts = inspect["Mounts"].as_array().into_iter().flatten();
-                    let mut mounts = Vec::from_iter(mounts.map(Value::to_string));
-                    mounts.sort();
-                    format!("{file} {}", mounts.concat())
-                }
-                None => String::new(),
-            },
-        );
-        let is_first = !seen_keys.contains(&key);
-        seen_keys.push(key);
-        is_first
-    });
-    containers
-}
-
-/// Returns the containers of the cluster being checked, identified by `ports`, and the others' names.
-fn split_by_cluster(containers: Vec<Value>, ports: &[u16]) -> (Vec<Value>, Vec<String>) {
-    let configs: Vec<EtcdConfig> = containers.iter().map(config_from_inspect).collect();
-    let is_in_target = in_target_cluster(&configs.iter().collect::<Vec<_>>(), ports);
-    let (mut target_containers, mut others) = (Vec::new(), Vec::new());
-    for (inspect, belongs) in containers.into_iter().zip(is_in_target) {
-        if belongs {
-            target_containers.push(inspect);
-        } else {
-            others.push(process_from_inspect(&inspect, /* seen_on */ "").name);
-        }
-    }
-    (target_containers, others)
 }
 
 #[derive(Clone)]
@@ -199,6 +155,12 @@ pub struct DiscoveryOptions {
     pub label: Option<String>,
     /// The client ports of the target cluster, if they are known.
     pub ports: Vec<u16>,
+    /// The user's endpoints, which select among the clusters in an engine's private networks.
+    pub named_endpoints: Vec<Endpoint>,
+    /// Whether the machine has another etcd that takes precedence over those clusters.
+    pub skips_private_containers: bool,
+    pub routes: ContainerRoutes,
+    pub helper: node_helper::HelperSource,
     /// Whether to include the containers of other etcd clusters.
     pub include_other_clusters: bool,
     /// The hosts whose etcd port does not respond, so that their engines are not worth waiting for.
@@ -221,9 +183,12 @@ pub fn spawn(
             let source_url = target.engine.host().to_owned();
             match find_containers(&target.engine, &options).await {
                 Ok(containers) => {
-                    for inspect in containers {
-                        observe_container(&target, inspect, &options, &configs, &processes).await;
-                    }
+                    futures_util::future::join_all(
+                        containers.into_iter().map(|it| {
+                            observe_container(&target, it, &options, &configs, &processes)
+                        }),
+                    )
+                    .await;
                 }
                 Err(error) => {
                     let _ = processes.send(SourceResult::Missing { source_url, error });
@@ -233,11 +198,11 @@ pub fn spawn(
     }
 }
 
-/// Returns the inspect data of the etcd containers that `options` selects. Fails if there are none.
+/// Returns the etcd containers that `options` selects. Fails if there are none.
 async fn find_containers(
     engine: &Engine,
     options: &DiscoveryOptions,
-) -> Result<Vec<Value>, ShownError> {
+) -> Result<Vec<EtcdContainer>, ShownError> {
     let (host, began) = (engine.host(), Instant::now());
     // A busy node gets the engine's full timeouts, because its log may show the cause of the
     // failure. A silent node, whose etcd port cannot be reached, must not delay the report.
@@ -245,7 +210,7 @@ async fn find_containers(
     // A firewall that rejects only etcd's port makes the host count as silent at once,
     // although ssh may work. So the engine always gets at least the dial timeout.
     let minimum_wait = tokio::time::sleep(options.dial_timeout);
-    let mut containers = tokio::select! {
+    let containers = tokio::select! {
         result = etcd_containers(engine, options.label.as_deref()) => result?,
         _ = join(host_is_silent, minimum_wait) => return Err(ShownError::from(EngineError::TimedOut {
             host: host.to_owned(),
@@ -253,10 +218,32 @@ async fn find_containers(
             seconds: began.elapsed().as_secs(),
         })),
     };
-    let mut others = Vec::new();
+    let (mut containers, mut others) = select_scope(
+        host,
+        containers,
+        &options.named_endpoints,
+        options.skips_private_containers,
+    )?;
     if !options.include_other_clusters {
-        (containers, others) = split_by_cluster(containers, &options.ports);
+        let mut is_target = in_target_cluster(
+            &Vec::from_iter(containers.iter().map(|it| &it.config)),
+            &options.ports,
+        )
+        .into_iter();
+        others.extend(
+            containers
+                .extract_if(.., |_| is_target.next() == Some(false))
+                .map(|it| it.name),
+        );
     }
+    options.routes.set(
+        engine,
+        &options.helper,
+        containers
+            .iter()
+            .filter_map(EtcdContainer::addresses)
+            .collect(),
+    );
     if containers.is_empty() {
         let mut why = format!("{host} has no etcd container");
         if !others.is_empty() {
@@ -283,7 +270,7 @@ pub async fn collect_endpoints(
             None => configs.recv().await,
         };
         let Some(container) = container else { break };
-        for endpoint in endpoints_from_config(&container.config) {
+        for endpoint in container.endpoints {
             if !endpoints.contains(&endpoint) {
                 endpoints.push(endpoint);
             }
@@ -311,16 +298,18 @@ pub async fn collect_endpoints(
 /// Sends a container's configuration to `configs`, and then its state and log to `processes`.
 async fn observe_container(
     target: &EngineTarget,
-    inspect: Value,
+    container: EtcdContainer,
     options: &DiscoveryOptions,
     configs: &mpsc::UnboundedSender<ContainerConfig>,
     processes: &mpsc::UnboundedSender<SourceResult<ProcessObservation>>,
 ) {
     let host = target.engine.host();
+    let (endpoints, inspect) = (container.endpoints(), container.inspect);
     let mut process = process_from_inspect(&inspect, host);
     process.node.clone_from(&target.node);
     let id = process.id.clone().unwrap_or_default();
-    process.config = resolve_config_file(&target.engine, &id, process.config).await;
+    (process.config, process.setup.compose_duplicates) =
+        (container.config, container.compose_duplicates);
     // The members can be probed while the log is still being read.
     let send_config = async {
         let config = process.config.clone();
@@ -328,20 +317,21 @@ async fn observe_container(
             true => read_client_certificate(&target.engine, &id, &inspect, &config).await,
             false => None,
         };
-        let _ = configs.send(ContainerConfig { config, tls });
+        let _ = configs.send(ContainerConfig { endpoints, tls });
     };
     let ((), log) = tokio::join!(send_config, read_log(&target.engine, &id, &process.name));
     process.log = log;
     let _ = processes.send(SourceResult::Found(process));
 }
 
-/// Replaces `config` with its `--config-file`, if readable. With that flag, etcd ignores all other settings.
-async fn resolve_config_file(engine: &Engine, container: &str, config: EtcdConfig) -> EtcdConfig {
+/// Returns the settings in the `--config-file`, if that is readable, and otherwise those of the command.
+async fn read_config(engine: &Engine, id: &str, inspect: &Value) -> EtcdConfig {
+    let config = config_from_inspect(inspect);
     let Some(path) = config.config_file.clone() else {
         return config;
     };
-    let file = read_file(engine, container, &path).await;
-    file.and_then(|file| parse_config_file(&path, std::str::from_utf8(&file.text).ok()?))
+    let file = read_file(engine, id, &path).await;
+    file.and_then(|file| config_from_file(inspect, &path, std::str::from_utf8(&file.text).ok()?))
         .unwrap_or(config)
 }
 
@@ -418,11 +408,14 @@ mod tests {
         confirm_timeout: Duration,
     ) -> Option<TlsMaterial> {
         let (sender, mut configs) = mpsc::unbounded_channel();
-        let inspect = serde_json::json!({"Path": "etcd", "Args": ["--advertise-client-urls=https://10.0.0.1:2379"]});
+
         let engines = async {
             for &tls in arrivals {
-                let (config, tls) = (config_from_inspect(&inspect), Some(tls.clone()));
-                sender.send(ContainerConfig { config, tls }).unwrap();
+                let (endpoints, tls) = (
+                    vec![Endpoint::parse("10.0.0.1", true).unwrap()],
+                    Some(tls.clone()),
+                );
+                sender.send(ContainerConfig { endpoints, tls }).unwrap();
                 tokio::time::sleep(LATE_ENGINE_WAIT * 2).await;
             }
         };
@@ -446,25 +439,5 @@ mod tests {
         let [valid, ..] = &client_certificate::tests::examples();
         let tls = chosen_certificate(&[valid], LATE_ENGINE_WAIT).await;
         assert_eq!(tls.as_ref(), Some(valid));
-    }
-
-    #[test]
-    fn the_events_etcd_of_a_node_is_left_out_and_named() {
-        let inspect = |name: &str, client: u16, peer: u16| {
-            serde_json::json!({
-                "Name": format!("/{name}"), "State": {"Status": "running"},
-                "Config": {"Cmd": ["/usr/local/bin/etcd"], "Env": [
-                    format!("ETCD_NAME={name}"),
-                    format!("ETCD_ADVERTISE_CLIENT_URLS=https://10.0.0.1:{client}"),
-                    format!("ETCD_INITIAL_CLUSTER={name}=https://10.0.0.1:{peer}"),
-                ]}
-            })
-        };
-        let main = inspect("etcd1", 2379, 2380);
-        let events = inspect("etcd1-events", 2381, 2382);
-        let other = vec!["etcd1-events".to_owned()];
-        let both = split_by_cluster(vec![events.clone(), main.clone()], &[]);
-        assert_eq!(both, (vec![main], other.clone()));
-        assert_eq!(split_by_cluster(vec![events], &[]), (Vec::new(), other));
     }
 }

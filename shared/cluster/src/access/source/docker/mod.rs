@@ -4,7 +4,9 @@
 
 pub mod container;
 mod engines;
+mod selection;
 
 pub use engines::{
     ContainerConfig, DiscoveryOptions, EngineTarget, collect_endpoints, spawn, targets,
 };
+pub use selection::SEVERAL_CLUSTERS;

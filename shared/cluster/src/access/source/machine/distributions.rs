@@ -60,6 +60,12 @@ pub async fn find_installation(
         detect_env_file(machine, /* distribution */ None, "/etc/etcd/etcd.conf"),
     );
     match with_systemd_unit(machine, detected.or(running).or(debian).or(rpm)).await {
+        // A package may have been installed only for its etcdctl.
+        Some(package) if package.config.has_only_local_peers() && package.unit.is_some() => {
+            Box::pin(super::moved_manifests::detect(machine))
+                .await
+                .or(Some(package))
+        }
         None => Box::pin(super::moved_manifests::detect(machine)).await,
         installation => installation,
     }
@@ -75,19 +81,30 @@ async fn with_systemd_unit(
     let (mut services, mut unparsed_units) = (Vec::new(), Vec::new());
     for (unit, service) in units.iter().zip(loaded) {
         match service {
-            Ok(service) => services.push((unit, service)),
+            Ok(service) => {
+                // An installed package leaves a unit behind even if it is unused.
+                let is_configured = service
+                    .config
+                    .flags
+                    .contains_key("initial-advertise-peer-urls");
+                let is_in_use = is_configured
+                    || unit.get("ActiveState") != "inactive"
+                    || machine.exists(&service.config.data_dir()).await;
+                // Without a peer URL, nothing ties the unit to an etcd that runs outside it.
+                let is_same_etcd = |etcd: &Installation| {
+                    may_share_cluster(&etcd.config, &service.config)
+                        && (is_configured
+                            || etcd.unit.as_deref() == Some(unit.name())
+                            || !etcd.file.starts_with("/proc/") && etcd.distribution.is_none())
+                };
+                if is_in_use && installation.as_ref().is_none_or(is_same_etcd) {
+                    services.push((unit, service));
+                }
+            }
             Err(_) => unparsed_units.push(unit.name()),
         }
     }
-    services.retain(|(unit, service)| {
-        // An installed package leaves a unit behind even if it is unused. So a unit counts only if
-        // it has a peer URL, or if it was started and no other etcd was found.
-        let is_only_evidence = installation.is_none() && unit.get("ActiveState") != "inactive";
-        let is_configured = service.config.get("initial-advertise-peer-urls").is_some();
-        let is_same_cluster =
-            |etcd: &Installation| may_share_cluster(&etcd.config, &service.config);
-        (is_only_evidence || is_configured) && installation.as_ref().is_none_or(is_same_cluster)
-    });
+
     // Running units come first, and then enabled ones.
     services.sort_by_key(|(unit, _)| (unit.is_down(), unit.get("UnitFileState") != "enabled"));
     let configs = Vec::from_iter(services.iter().map(|(_, service)| &service.config));

@@ -20,6 +20,7 @@ pub struct RunningServer {
     /// The process's systemd unit, without `.service`.
     pub unit: Option<String>,
     pub(super) environment: Vec<String>,
+    pub(crate) cgroups: String,
 }
 
 pub async fn running_servers(machine: &dyn Machine) -> io::Result<Vec<RunningServer>> {
@@ -55,13 +56,22 @@ pub(super) async fn read_server(machine: &dyn Machine, pid: u32) -> Option<Runni
         let from_file = read_config_file(machine, &base, file).await;
         config = from_file.unwrap_or(config);
     }
+    let working_directory = match config.has_relative_directory() {
+        true => machine.real_path(&format!("/proc/{pid}/cwd")).await.ok(),
+        false => Some(String::new()),
+    };
+    // Only its owner can read a process's environment, which may have more settings.
+    if let Some(directory) = working_directory.filter(|_| !environment.is_empty()) {
+        config = config.with_defaults(&directory);
+    }
     // The state follows the program's name, which can itself contain a parenthesis. `T` means stopped.
     let stat = stat.unwrap_or_default();
     let state = stat.rsplit_once(") ").map(|(_, rest)| rest);
     Some(RunningServer {
         pid,
         is_suspended: state.is_some_and(|state| state.starts_with('T')),
-        unit: unit_from_cgroups(&cgroup.unwrap_or_default()),
+        unit: unit_from_cgroups(cgroup.as_deref().unwrap_or_default()),
+        cgroups: cgroup.unwrap_or_default(),
         config,
         environment,
     })

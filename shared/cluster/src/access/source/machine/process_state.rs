@@ -206,6 +206,10 @@ async fn observe_service(
     let hazard = start_hazard(machine, installation, &unit).await;
     Some(ProcessObservation {
         error: hazard.map(str::to_owned),
+        setup: model::ProcessSetup {
+            limits: unit.limits(machine).await,
+            ..Default::default()
+        },
         config: installation.config.clone(),
         log: log_probe(log),
         ..unit.to_process_observation(machine.name())
@@ -320,6 +324,7 @@ fn new_process(
         config: config.clone(),
         log: log_probe(log),
         pod: None,
+        setup: model::ProcessSetup::default(),
         host: None,
     }
 }

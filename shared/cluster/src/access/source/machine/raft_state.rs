@@ -36,11 +36,26 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
     let mut tail = tail?;
     // If a forced start was interrupted, its removals are only in the log.
     let mut removed_members = Vec::from_iter(tail.removed_members.iter().copied().map(MemberId));
+    let mut members = Vec::new();
     if let Some(DatabaseState::Readable {
+        members: stored,
         removed_members: ids,
         applied_index,
     }) = &database
     {
+        members.extend(stored.iter().cloned().filter_map(|it| {
+            Some(model::ListedMember {
+                id: it
+                    .id
+                    .parse()
+                    .ok()
+                    .filter(|id| !removed_members.contains(id))?,
+                name: it.name,
+                peer_urls: it.peer_urls,
+                client_urls: it.client_urls,
+                is_learner: it.is_learner,
+            })
+        }));
         removed_members.extend(ids.iter().filter_map(|id| id.parse::<MemberId>().ok()));
         // etcd does not sync its log for a commit alone, so after a crash the database can show a later one.
         tail.commit_index = tail.commit_index.max(*applied_index);
@@ -55,6 +70,7 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
         },
         commit_index: tail.commit_index,
         entry_term: tail.entry_term,
+        members,
         removed_members,
         is_database_read: matches!(database, Some(DatabaseState::Readable { .. })),
         is_database_damaged: database == Some(DatabaseState::Damaged),

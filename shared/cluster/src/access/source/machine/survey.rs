@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use etcd_api::Endpoint;
-use etcd_api::config::{endpoints_from_config, in_target_cluster, may_share_cluster};
+use etcd_api::config::{endpoints_or_loopback, in_target_cluster, may_share_cluster};
 use machine::Machine;
 use model::{HostFacts, ManifestFolder, ProcessKind, ProcessObservation};
 use net::TlsMaterial;
@@ -81,7 +81,10 @@ async fn attach_host_facts(
     survey: &mut Survey,
 ) {
     let is_same_cluster = |process: &&mut ProcessObservation| {
-        may_share_cluster(&installation.config, &process.config)
+        // Any two servers with default addresses look alike.
+        let is_lookalike =
+            process.kind == ProcessKind::DockerContainer && process.config.has_only_local_peers();
+        may_share_cluster(&installation.config, &process.config) && !is_lookalike
     };
     for process in survey.processes.iter_mut().filter(is_same_cluster) {
         let mut host = host.clone();
@@ -108,6 +111,10 @@ async fn find_processes(
 ) -> Survey {
     let configured = installation.map_or_else(Vec::new, Installation::endpoints);
     options.ports = configured.iter().map(|endpoint| endpoint.port).collect();
+    // The installation of a process in a container describes that container, and so selects nothing.
+    options.skips_private_containers = installation.is_some_and(|it| {
+        it.distribution.is_some() || it.unit.is_some() && !it.config.has_only_local_peers()
+    });
     // Read certificates from the containers only if there is no installation to supply them.
     options.read_certificates &= installation.is_none();
     let (engine, tls, manifest_folder) = tokio::join!(
@@ -140,6 +147,17 @@ async fn find_processes(
             missing => engine_failure = Some(missing),
         }
     }
+    if let Some(SourceResult::Missing { error, .. }) = &engine_failure
+        && error.id() == Some(docker::SEVERAL_CLUSTERS)
+    {
+        return Survey {
+            tls: Err(error.clone()),
+            endpoints: Vec::new(),
+            processes,
+            engine_failure,
+            manifest_folder,
+        };
+    }
     if processes.is_empty()
         && let Some(installation) = installation
     {
@@ -171,7 +189,7 @@ fn target_endpoints(processes: &[ProcessObservation], ports: &[u16]) -> Vec<Endp
     let mut endpoints = Vec::new();
     for (config, is_target) in configs.into_iter().zip(is_target) {
         if is_target {
-            endpoints.extend(endpoints_from_config(config));
+            endpoints.extend(endpoints_or_loopback(config));
         }
     }
     endpoints

@@ -119,11 +119,47 @@ impl SshDiscovery<'_> {
     ) -> Result<(), ShownError> {
         let targets = self.unvisited_targets(peers, visits);
         let targets = targets.map_err(invalid_destination_error)?;
-        for mut visit in self.visit_all(targets, port_probe).await {
+        let reached = visits
+            .iter()
+            .find_map(|visit| visit.node.machine.clone().ok());
+        let each = targets
+            .into_iter()
+            .map(|target| self.visit_peer(target, reached.as_deref(), port_probe));
+        for mut visit in join_all(each).await {
             visit.node.is_from_member_list = true;
             visits.push(visit);
         }
         Ok(())
+    }
+
+    /// Visits a member's node. If only the nodes can resolve its name, it uses the address that `reached` finds.
+    async fn visit_peer(
+        &self,
+        target: SshTarget,
+        reached: Option<&dyn Machine>,
+        port_probe: &PortProbe,
+    ) -> NodeVisit {
+        let address = target.address.clone();
+        let visit = self.visit(target, port_probe).await;
+        if let (Err(error), Some(reached), Some(name)) = (&visit.node.machine, reached, &address)
+        // Through a jump host, the name is resolved, but the user may know the host's key only by its address.
+        && ["Could not resolve hostname", "not in your known hosts"].iter().any(|it| error.message().contains(it))
+        && let Ok(Ok(addresses)) = timeout(self.settings.command_timeout, reached.resolve(name)).await
+        && let Some(resolved) = addresses.iter().find(|it| !it.is_loopback() && it.to_string() != *name)
+        && let Ok(destination) = visit.destination.with_host(&resolved.to_string())
+        {
+            return self
+                .visit(
+                    SshTarget {
+                        destination,
+                        node_name: None,
+                        address,
+                    },
+                    port_probe,
+                )
+                .await;
+        }
+        visit
     }
 
     async fn visit_all(&self, targets: Vec<SshTarget>, port_probe: &PortProbe) -> Vec<NodeVisit> {
@@ -149,7 +185,13 @@ impl SshDiscovery<'_> {
                 // This waits for both, because printing the notice must not end the login.
                 let give_up = join(ports_time_out, notice).map(|(reason, ())| reason);
                 let helper = &self.settings.helper;
-                log_in(&destination, helper, self.connect_timeout, give_up).await
+                log_in(
+                    &destination.through(self.settings.ssh_jump.as_ref()),
+                    helper,
+                    self.connect_timeout,
+                    give_up,
+                )
+                .await
             }
         };
         let names = [node_name.clone(), address, Some(destination.host.clone())];
@@ -241,8 +283,9 @@ impl SshDiscovery<'_> {
                 let has_failed_by_name = visit.survey.is_none() && visit.node.has_name(name);
                 visit.node.has_name(address) || has_failed_by_name
             };
-            let is_loopback = matches!(address.as_str(), "localhost" | "127.0.0.1" | "::1");
-            !is_loopback && !visits.iter().any(is_visited) && seen.insert(address.clone())
+            let is_private = etcd_api::is_loopback_or_wildcard(address)
+                || self.settings.nodes.containers.has_host(address);
+            !is_private && !visits.iter().any(is_visited) && seen.insert(address.clone())
         });
         let targets = peers.into_iter().map(|peer| {
             let name = peer.listed_name.as_ref().unwrap_or(&peer.address);
@@ -271,7 +314,8 @@ impl SshDiscovery<'_> {
             return listed;
         }
         let stored = timeout(self.settings.command_timeout, peers_from_database(reached)).await;
-        let untried = &stored.ok().flatten().unwrap_or_default() - &configured;
+        let in_files = stored_endpoints(reached);
+        let untried = &(&stored.ok().flatten().unwrap_or_default() | &in_files) - &configured;
         let listed = self.member_list(visits, &untried).await;
         if listed.iter().any(|it| reached.node.has_name(&it.address)) {
             return listed;
@@ -279,7 +323,11 @@ impl SshDiscovery<'_> {
         // The list lacks the reached node, so no member answered or another cluster now has a
         // stored address. Fall back to the configured hosts and etcd's open peer connections.
         let connected = timeout(self.settings.command_timeout, connected_peers(reached)).await;
-        let hosts = configured.into_iter().map(|endpoint| endpoint.host);
+        let in_files = in_files.into_iter().filter(|_| listed.is_empty());
+        let hosts = configured
+            .into_iter()
+            .chain(in_files)
+            .map(|endpoint| endpoint.host);
         let hosts = hosts.chain(connected.ok().flatten().unwrap_or_default());
         hosts.map(unnamed_peer).collect()
     }
@@ -294,7 +342,7 @@ impl SshDiscovery<'_> {
         let tunnels = DiscoveredNodes::default();
         tunnels.set(nodes_of(visits));
         let dialer = Dialer::new(Arc::new(config), self.settings.dial_timeout)
-            .with_tunnel(Arc::new(tunnels));
+            .with_tunnel(self.settings.nodes.containers.before(Arc::new(tunnels)));
         let mut answers: FuturesUnordered<_> = endpoints
             .iter()
             .map(|endpoint| self.request_member_list(&dialer, endpoint))
@@ -347,6 +395,18 @@ pub fn client_tls(visits: &[NodeVisit], given: &TlsMaterial) -> Result<TlsMateri
         (None, Some(error)) => Err(error),
         (best, _) => Ok(override_tls(best.unwrap_or_default(), given)),
     }
+}
+
+/// The client endpoints in the member list that a stopped member has stored.
+fn stored_endpoints(visit: &NodeVisit) -> BTreeSet<Endpoint> {
+    let processes = visit.survey.iter().flat_map(|survey| &survey.processes);
+    let members = processes
+        .filter_map(|it| it.stored_membership())
+        .flat_map(|raft| &raft.members);
+    members
+        .filter_map(|it| Endpoint::parse(it.client_urls.first()?, /* default_tls */ true).ok())
+        .take(MAX_STORED_PEERS)
+        .collect()
 }
 
 /// Guesses the other members' endpoints from the peer URLs in a stopped member's database. The

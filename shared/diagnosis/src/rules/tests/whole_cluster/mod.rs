@@ -3,6 +3,7 @@
 //! Follows the plan on a model of a cluster that knows the true state, for every pair of faults and a sample
 //! of triples. The model is a stand-in: the `repair-pairs` soak entry does the same on real etcd.
 
+mod next_step;
 mod observe;
 mod operator;
 mod world;
@@ -26,7 +27,9 @@ fn check(
 ) -> Result<(), String> {
     let mut visited = Vec::new();
     while !known.contains(&world) {
-        let plan = assess(world.observe(distribution)).plan;
+        let report = assess(world.observe(distribution));
+        next_step::check(&report)?;
+        let plan = report.plan;
         let before = world.clone();
         let context = |problem| {
             let steps = plan.steps.iter().map(|it| {

@@ -6,19 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use bytes::Bytes;
 use docker_client::{Engine, EngineError};
 use machine::Machine;
+use machine::container::{HelperSpec, Lifetime, Reach, StartError, cleanup, names};
 use node_helper::Outcome;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::{cleanup, names};
 use crate::NodeError;
-use crate::transport::machine::{DEADLINE, REQUEST_AGENT_ARGS};
+use crate::transport::machine::REQUEST_AGENT_ARGS;
 use crate::transport::{Connections, HelperRunner, MachineRunner};
 
-/// The path of the helper binary in its container.
-const HELPER_PATH: &str = "/.kubectl-etcd-helper";
 /// How often, and at what interval, the lock holder's container log is read until its result appears.
 const HOLDER_POLLS: u32 = 500;
 const HOLDER_PAUSE: Duration = Duration::from_millis(20);
@@ -73,14 +70,14 @@ impl HelperRunner for DockerRunner<'_> {
     /// Starts the container that locks the database. The output is empty if one is already running.
     async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
         let holder = names::lock_holder_name(self.container);
-        let id = match self.create(&holder, args, Lifetime::UntilRemoved).await {
+        let id = match self.create_holder(&holder, args).await {
             // An earlier lock holder has the name. It may be running or have exited.
             Err(NodeError::Engine(EngineError::InConflict { .. })) => {
                 if self.is_database_locked_by_us().await? {
                     return Ok(Vec::new());
                 }
                 self.stop_lock_holder().await?;
-                self.create(&holder, args, Lifetime::UntilRemoved).await?
+                self.create_holder(&holder, args).await?
             }
             created => created?,
         };
@@ -101,12 +98,6 @@ impl HelperRunner for DockerRunner<'_> {
         let holder = names::lock_holder_name(self.container);
         Ok(cleanup::remove_and_wait(self.engine, &holder).await?)
     }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Lifetime {
-    UntilDisconnected,
-    UntilRemoved,
 }
 
 impl DockerRunner<'_> {
@@ -156,7 +147,6 @@ impl DockerRunner<'_> {
         result
     }
 
-    /// Starts a helper container and connects to it. Removes the container if that fails.
     async fn start_agent(
         &self,
         args: &[&str],
@@ -166,85 +156,39 @@ impl DockerRunner<'_> {
             image: self.image.clone(),
             mounts: self.mounts.clone(),
         };
-        cleanup::track(self.engine, &helper.name);
-        let created = self
-            .create(&helper.name, args, Lifetime::UntilDisconnected)
-            .await;
-        cleanup::mark_create_returned(&helper.name);
-        let connect = async {
-            let id = created?;
-            let (stdout, stdin) = self.engine.attach(&id).await?;
-            self.engine.start_container(&id).await?;
-            let handshake = machine::connect_to_agent(self.engine.host().to_owned(), stdout, stdin);
-            let connected = tokio::time::timeout(DEADLINE, handshake).await;
-            connected
-                .unwrap_or_else(|elapsed| Err(elapsed.into()))
-                .map_err(|error| self.unexpected(error))
-        };
-        let machine = connect.await;
-        if machine.is_err() {
-            let _ = cleanup::remove(self.engine, &helper.name).await;
-        }
-        Ok((helper, machine?))
+        let machine = self
+            .spec()
+            .start_agent(&helper.name, args)
+            .await
+            .map_err(|error| self.start_error(error))?;
+        Ok((helper, machine))
     }
 
-    /// Creates a container with the helper binary in it, without starting it. Returns its ID.
-    async fn create(
-        &self,
-        name: &str,
-        args: &[&str],
-        lifetime: Lifetime,
-    ) -> Result<String, NodeError> {
-        // An agent is attached to this process's connection. The lock holder is not, and reports in its log.
-        let is_attached = lifetime == Lifetime::UntilDisconnected;
-        let request = json!({
-            "Image": &self.image,
-            "Entrypoint": [HELPER_PATH],
-            "Cmd": args,
-            "User": "0",
-            "WorkingDir": "/",
-            "NetworkDisabled": true,
-            "Healthcheck": { "Test": ["NONE"] },
-            // The first process of a container ignores the default SIGTERM unless it has a handler.
-            "StopSignal": "SIGKILL",
-            "OpenStdin": is_attached,
-            "StdinOnce": is_attached,
-            "Labels": { names::LABEL: self.run_id },
-            "HostConfig": {
-                "NetworkMode": "none",
-                "Mounts": self.mounts,
-                "SecurityOpt": ["label=disable"],
-                "RestartPolicy": { "Name": "no", "MaximumRetryCount": 0 },
-                "AutoRemove": is_attached,
-                // The default driver may not support reading logs. The agent's output contains the
-                // member's files, so it is not logged.
-                "LogConfig": { "Type": if is_attached { "none" } else { "json-file" }, "Config": {} },
-            },
-        });
-        let created = self.engine.create_container(Some(name), &request).await?;
-        let upload = async {
-            let tar = tar_with_helper(&self.helper_binary).map_err(|why| self.unexpected(why))?;
-            let uploaded = self.engine.put_archive(&created.id, "/", tar).await;
-            uploaded.map_err(NodeError::from)
-        };
-        if let Err(error) = upload.await {
-            let _ = cleanup::remove_and_wait(self.engine, &created.id).await;
-            return Err(error);
+    async fn create_holder(&self, name: &str, args: &[&str]) -> Result<String, NodeError> {
+        self.spec()
+            .create(name, args, Lifetime::UntilRemoved)
+            .await
+            .map_err(|error| self.start_error(error))
+    }
+
+    fn spec(&self) -> HelperSpec<'_> {
+        HelperSpec {
+            engine: self.engine,
+            image: &self.image,
+            binary: &self.helper_binary,
+            run_id: self.run_id,
+            reach: Reach::Files(&self.mounts),
         }
-        Ok(created.id)
+    }
+
+    fn start_error(&self, error: StartError) -> NodeError {
+        match error {
+            StartError::Engine(error) => error.into(),
+            StartError::Helper(error) => self.unexpected(error),
+        }
     }
 
     fn unexpected(&self, why: impl std::fmt::Display) -> NodeError {
         NodeError::unexpected(&self.description, why)
     }
-}
-
-fn tar_with_helper(program: &[u8]) -> std::io::Result<Bytes> {
-    let mut tar = tar::Builder::new(Vec::new());
-    let mut header = tar::Header::new_gnu();
-    header.set_size(program.len() as u64);
-    header.set_mode(0o755);
-    header.set_cksum();
-    tar.append_data(&mut header, HELPER_PATH.trim_start_matches('/'), program)?;
-    Ok(tar.into_inner()?.into())
 }

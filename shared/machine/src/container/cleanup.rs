@@ -80,12 +80,15 @@ pub async fn remove_all() -> Vec<(String, EngineError)> {
         // The engine may still be creating a container.
         tokio::time::sleep(CREATE_WAIT).await;
     }
-    let mut failed = Vec::new();
-    for TrackedContainer { engine, name, .. } in tracked {
-        if let Err(error) = remove_and_wait(&engine, &name).await {
-            let description = format!("container \"{name}\" on {}", engine.host());
-            failed.push((description, error));
-        }
-    }
-    failed
+    let removals = tracked
+        .iter()
+        .map(async |TrackedContainer { engine, name, .. }| {
+            let error = remove_and_wait(engine, name).await.err()?;
+            Some((format!("container \"{name}\" on {}", engine.host()), error))
+        });
+    futures_util::future::join_all(removals)
+        .await
+        .into_iter()
+        .flatten()
+        .collect()
 }
