@@ -24,6 +24,16 @@ pub fn certificates_are_used_through_port_forwarding(stand: &Stand) {
 pub fn certificates_are_read_from_an_image_with_a_shell(stand: &Stand) {
     let via = || stand.health(&[]).1["observation"]["access"]["via"].clone();
     assert_eq!(via(), "api-exec");
+    // Each check makes etcd log a rejected handshake, which a later check must not report.
+    for _ in 0..4 {
+        let report = stand.health(&[]).1;
+        let tls = &report["observation"]["members"][0]["client_tls"]["value"];
+        assert!(
+            tls["chain"][0]["not_after"].is_string() && tls["verified"].is_null(),
+            "{report}"
+        );
+        assert!(!report["findings"].to_string().contains("tls"), "{report}");
+    }
     stand.lab.use_etcd_image(0, Image::Shell).unwrap();
     stand.lab.wait_control_plane().unwrap();
     assert_eq!(via(), "api");

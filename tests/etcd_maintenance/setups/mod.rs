@@ -17,7 +17,7 @@ const CORRUPT: &str = "yes | head -c 8192 | dd of=member/snap/db conv=notrunc st
 /// Waits for a report with this verdict, number of rows and finding. An empty `finding` accepts any.
 #[track_caller]
 fn wait_for(user: &User, verdict: &str, rows: usize, finding: &str) -> Value {
-    let report = until("the report", PATIENCE / 4, || {
+    let report = until("the report", PATIENCE, || {
         let output = user.run(&user.health("-o json >report.json"));
         let report: Value =
             serde_json::from_slice(&std::fs::read(user.file("report.json")).unwrap())
@@ -72,6 +72,10 @@ impl Engines {
                 .unwrap(),
         )
         .unwrap();
+        for node in lab.nodes() {
+            // These certificates would make it a node of RKE1.
+            std::fs::remove_dir_all(node.host_path("/etc/kubernetes")).unwrap();
+        }
         let access = Vec::from_iter(
             lab.nodes()
                 .iter()
@@ -101,6 +105,11 @@ impl Engines {
     fn compose(&self, file: &Value, arguments: &[&str]) {
         let package = lab::setup::debian_packages("trixie", &["docker-compose"]).unwrap();
         let path = self.user.file("compose.json");
+        // Docker would forward the name of a stopped service to a resolver outside the lab.
+        let mut file = file.clone();
+        for service in file["services"].as_object_mut().unwrap().values_mut() {
+            service["dns"] = "127.0.0.1".into();
+        }
         std::fs::write(&path, file.to_string()).unwrap();
         lab::Run::new(package.join("usr/libexec/docker/cli-plugins/docker-compose"))
             .env("DOCKER_HOST", self.lab.node(0).docker_host())

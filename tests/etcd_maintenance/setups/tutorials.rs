@@ -110,7 +110,11 @@ fn procfile() {
         --listen-peer-urls $at:${i}2380 --initial-advertise-peer-urls $at:${i}2380 \
         --initial-cluster infra1=$at:12380,infra2=$at:22380,infra3=$at:32380 >log$i 2>&1 & echo $! >pid$i; done").unwrap();
     wait_for(&user, "healthy", 3, "");
-    lab.shell(0, "kill $(cat /var/lib/etcd/pid2)").unwrap();
+    lab.shell(
+        0,
+        "pid=$(cat /var/lib/etcd/pid2); while kill $pid; do sleep 1; done",
+    )
+    .unwrap();
     let report = wait_for(&user, "degraded", 3, "member-refused");
     let step = report["plan"]["steps"][0].to_string();
     assert!(

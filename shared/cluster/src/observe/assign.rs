@@ -129,7 +129,13 @@ fn take_member_answers(
         if slot.is_none() {
             // Accept another port of the host only if it was silent. A response would be another server's.
             *slot = remove_first(probes, |answer| {
-                answer.header().is_none() && is_on_host_of(member, member_urls, &answer.endpoint)
+                // A sole member without an address of its own may have been asked at any name.
+                let has_no_address = list.members.len() == 1
+                    && member_urls
+                        .iter()
+                        .all(|it| is_loopback_or_wildcard(&it.host));
+                answer.header().is_none()
+                    && (has_no_address || is_on_host_of(member, member_urls, &answer.endpoint))
             });
         }
     }

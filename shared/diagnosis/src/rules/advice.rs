@@ -242,6 +242,14 @@ impl<'a> ClusterView<'a> {
     /// Whether the member's machine may have been deleted or rebuilt.
     fn may_be_gone(&self, member: &MemberView<'_>) -> bool {
         use ProbeErrorKind::{DialTimeout, Dns, NoRoute, Refused};
+        // A member with a loopback peer URL is on the same machine as its peers.
+        if member.listed().is_some_and(|it| {
+            model::url::hosts(&it.peer_urls)
+                .iter()
+                .all(|it| model::url::is_loopback(it))
+        }) {
+            return false;
+        }
         let kubelet_may_be_gone = match &member.observed.node {
             // `ready` is `None` once the kubelet has stopped reporting.
             Some(node) => node.ready.is_none(),

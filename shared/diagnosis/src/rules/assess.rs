@@ -55,7 +55,8 @@ pub fn assess(observation: Observation) -> Assessment {
 }
 
 fn verdict_of(view: &ClusterView<'_>, findings: &[Finding]) -> Verdict {
-    if view.quorum_is_lost() {
+    // A member that a limit has silenced still runs, and may still commit writes.
+    if view.quorum_is_lost() && !outage::cause(view, findings).is_some_and(outage::is_limit) {
         return Verdict::QuorumLost;
     }
     // If slowness or another known cause explains why no member serves reads, the verdict is `Degraded` and

@@ -47,6 +47,10 @@ pub(super) fn name_limits(view: &ClusterView<'_>, finding: &mut Finding) {
         );
     }
     if !limits.is_empty() {
-        finding.cause += &format!("; it is limited by {}", sanitize(&limits.join(", and by ")));
+        if finding.id == reachability::NO_ANSWER.id {
+            finding.remedy.text +=
+                " Check its limits too. With `--ssh`, this check measures whether it reaches them.";
+        }
+        finding.cause += &format!("; it runs with {}", sanitize(&limits.join(", and ")));
     }
 }

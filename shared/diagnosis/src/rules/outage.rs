@@ -21,10 +21,13 @@ const OUTAGE_CAUSES: &[&str] = &[
     kubelet::CGROUPS.id,
     kubelet::PROBE.id,
     kubelet::STOPPED.id,
+    process::OOM.id,
+];
+
+const LIMITS: &[&str] = &[
     bottlenecks::CPU_LIMIT.id,
     bottlenecks::IO_LIMIT.id,
     bottlenecks::PAGING.id,
-    process::OOM.id,
 ];
 
 /// The findings that result from restoring each node as a cluster of its own.
@@ -98,7 +101,8 @@ fn works_once_fixed(member: &MemberView<'_>, findings: &[Finding]) -> bool {
 /// rank if the fault does not explain why a member fails, as with an expired client certificate on a member
 /// that answers.
 pub(super) fn is_outage_cause(finding: &Finding) -> bool {
-    OUTAGE_CAUSES.contains(&finding.id.as_str()) && finding.rank >= rank::CAUSE
+    (OUTAGE_CAUSES.contains(&finding.id.as_str()) || is_limit(finding))
+        && finding.rank >= rank::CAUSE
 }
 
 /// Removes the symptoms if there is a cause, and lists their ids in the `symptoms` of each cause.
@@ -117,4 +121,8 @@ pub(super) fn hide_symptoms(
         let hidden_ids = hidden.iter().map(|finding| finding.id.clone());
         cause.symptoms.extend(hidden_ids);
     }
+}
+
+pub(super) fn is_limit(finding: &Finding) -> bool {
+    LIMITS.contains(&finding.id.as_str())
 }

@@ -125,9 +125,10 @@ impl Recovery {
 
     fn replay_requirements(&self, source: Source, evidence: &Evidence) -> ReplayRequirements {
         let mut urls = self.members.iter().flat_map(|m| &m.record.target.peer_urls);
+        let has_never_had_peers = matches!(&self.members[..], [only] if only.files.log().is_some_and(|log| log.history.offset() == 0 && log.history.member_changes().len() == 1));
         ReplayRequirements {
             may_replay: source.log.is_some() || source.base != BaseData::Snapshot,
-            peers_use_tls: urls.all(|url| url.starts_with("https://")),
+            cannot_reach_peers: has_never_had_peers || urls.all(|url| url.starts_with("https://")),
             replays_a_learner: self.replays_a_learner(source, evidence.base(source)),
             oldest_etcd: self.minimum_etcd_version(source, evidence.base(source)),
         }

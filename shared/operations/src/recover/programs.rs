@@ -64,7 +64,8 @@ pub(crate) fn exit_reason(output: io::Result<CommandOutput>) -> String {
 pub(crate) struct ReplayRequirements {
     /// False only if a snapshot is restored without a WAL.
     pub may_replay: bool,
-    pub peers_use_tls: bool,
+    /// Whether the peers need a certificate, or there have never been any.
+    pub cannot_reach_peers: bool,
     /// Whether the replayed part of the WAL adds a learner.
     pub replays_a_learner: bool,
     /// The minimum etcd version, if any. An older etcd would misread the authentication data in the WAL.
@@ -268,7 +269,7 @@ async fn find_replay_etcd(
             && version.minor_pair() == installed.minor_pair()
             && required_upgrade(version).is_none()
         {
-            return isolate(program, workspace, needs.peers_use_tls).await;
+            return isolate(program, workspace, needs.cannot_reach_peers).await;
         }
     }
     let name = member.name();
@@ -307,7 +308,7 @@ fn too_old_refusal(
 async fn isolate(
     program: Program,
     workspace: &Workspace,
-    peers_use_tls: bool,
+    cannot_reach_peers: bool,
 ) -> Result<Program, Failure> {
     if workspace.is_container {
         return Ok(program);
@@ -315,7 +316,7 @@ async fn isolate(
     let probe = with_io_timeout(workspace.machine.run(&["unshare", "--net", "true"])).await;
     let probe = probe.map_err(|error| workspace.error("run unshare", error))?;
     let unshares_network = probe.code == Some(0);
-    if !unshares_network && !peers_use_tls {
+    if !unshares_network && !cannot_reach_peers {
         return refuse(Refusal::new(
             RefusalId::CannotRecoverHere,
             format!(

@@ -227,6 +227,51 @@ impl CounterInterval {
 mod tests {
     use super::*;
 
+    /// The samples are from Debian's etcd service under Linux 6.1 and systemd 252, on an emulated NVMe disk. An
+    /// empty line separates the two readings.
+    #[test]
+    fn limits_are_found_in_samples_of_cgroup_v2() {
+        let load = |sample: &str| {
+            let parse = |text: &str| {
+                Counters(
+                    text.split("==> ")
+                        .filter_map(|it| it.split_once('\n'))
+                        .map(|(path, text)| (path.to_owned(), text.to_owned()))
+                        .collect(),
+                )
+            };
+            let (before, after) = sample.split_once("\n\n").unwrap();
+            let cpu_groups = super::super::paths::cpu_groups(
+                "0::/system.slice/etcd.service",
+                "1 0 0:1 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw",
+            );
+            CounterInterval::new(parse(before), parse(after))
+                .unwrap()
+                .node_load(&CounterPaths {
+                    pid: 1,
+                    device: None,
+                    cpu_groups,
+                })
+        };
+        let io = load(include_str!("samples/io-limit.txt"));
+        let [limit] = &io.io_limits[..] else {
+            panic!("{io:?}")
+        };
+        assert_eq!(
+            (&*limit.setting, (limit.used_share * 100.0).round()),
+            ("259:0 wiops=5", 75.0)
+        );
+        assert_eq!(
+            (io.cpu_limits, &*io.memory_limits[0].setting),
+            (Some(Vec::new()), "300.0 MiB")
+        );
+        let cpu = load(include_str!("samples/cpu-limit.txt"));
+        assert!(
+            cpu.io_limits.is_empty()
+                && matches!(&cpu.cpu_limits.unwrap()[..], [it] if it.cores == 0.01 && it.throttled_share > 0.99)
+        );
+    }
+
     /// Every counter grows in proportion to the time.
     fn load(files: impl Fn(u64) -> Vec<(&'static str, String)>) -> NodeLoad {
         let counters_at = |second: u64| {

@@ -103,7 +103,7 @@ fn cpu_limit(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Findin
     }
     let cause = format!(
         "etcd is limited to {} of a core by {}, and was throttled in {} of the scheduler's periods",
-        format_percent(limit.cores),
+        format_args!("{}%", (limit.cores * 1000.0).round() / 10.0),
         sanitize(&limit.file),
         format_percent(limit.throttled_share)
     );

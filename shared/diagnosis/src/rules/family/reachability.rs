@@ -172,7 +172,7 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
     let Some(error) = member.api_error() else {
         return not_checked(view, member);
     };
-    if view.waits_for_quorum(member) {
+    if view.waits_for_quorum(member) && view.quorum.voters != 1 {
         let cause = "a restarted member accepts connections but serves no requests until a leader \
                      is elected";
         let finding = NO_ANSWER
