@@ -38,16 +38,9 @@ fn the_package_with_its_defaults() {
     wait_for(&user, "healthy", 1, "");
     corrupt(&lab, 0);
     let report = wait_for(&user, "quorum-lost", 1, "db-");
-    let dry_run = user.expect(
-        report["plan"]["steps"][0]["commands"][0].as_str().unwrap(),
-        0,
-        &[],
-    );
-    let command = dry_run.lines().rev().find_map(|line| {
-        line.find("kubectl etcd-replace recover")
-            .map(|start| &line[start..])
-    });
-    user.expect(&format!("{} --yes", command.unwrap()), 0, &[]);
+    let dry_run = report["plan"]["steps"][0]["commands"][0].as_str().unwrap();
+    user.expect(dry_run, 4, &["run the same command without `--dry-run`"]);
+    user.expect(&dry_run.replace("--dry-run", "--yes"), 0, &[]);
     wait_for(&user, "healthy", 1, "");
     assert!(lab.shell(0, "etcdctl get key").unwrap().contains("kept"));
 }

@@ -80,11 +80,15 @@ pub(crate) fn exclude_other_clusters(
 /// so one would be taken for another.
 pub(crate) fn reject_separate_servers(processes: &[ProcessObservation]) -> Result<(), ShownError> {
     let machines = BTreeSet::from_iter(processes.iter().map(|it| it.seen_on.as_str()));
-    if machines.len() < 2
-        || !processes
+    let urls = |it: &ProcessObservation| it.config.urls("initial-advertise-peer-urls");
+    let is_separate =
+        |it: &ProcessObservation| it.config.has_only_local_peers() && it.pod.is_none();
+    let has_lookalike = |one: &ProcessObservation| {
+        processes
             .iter()
-            .all(|it| it.config.has_only_local_peers() && it.pod.is_none())
-    {
+            .any(|other| other.seen_on != one.seen_on && urls(other) == urls(one))
+    };
+    if !processes.iter().all(is_separate) || !processes.iter().any(has_lookalike) {
         return Ok(());
     }
     Err(ShownError::usage(format!(

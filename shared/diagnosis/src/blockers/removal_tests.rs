@@ -136,7 +136,7 @@ fn no_removal_is_advised_while_a_peer_is_connected() {
 
 #[test]
 fn a_refusing_address_never_gets_only_the_same_check_again() {
-    for (via, words) in [(Via::Endpoints, " --ssh "), (Via::Ssh, " remove etcd-n2 ")] {
+    for (via, words) in [(Via::Endpoints, " --ssh "), (Via::Ssh, " journalctl ")] {
         let mut observation = cluster(3);
         for member in &mut observation.members {
             member.process = None;

@@ -116,7 +116,7 @@ impl<'a> ClusterView<'a> {
             );
         }
         if is_in_compose(member) {
-            finding.remedy.text += " The old container stays in its Compose project, so check again afterwards, and remove it before your next `docker compose` command.";
+            finding.remedy.text += " The old container stays in its Compose project, so check again afterwards, and remove it before you use Compose again.";
             finding = finding.with_command(self.commands().health_command());
         }
         if self.needs_ssh(member) {

@@ -84,6 +84,7 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
             "docker inspect",
             "docker kill",
             "docker logs",
+            "docker rm",
             "docker stop",
             "docker update",
             "etcdctl snapshot save",

@@ -49,7 +49,7 @@ const COMPOSE_DUPLICATE: Rule = Rule {
     condition: "a member is healthy, and the container that it had before a repair has Compose labels",
     authority: "kubectl-etcd",
     meaning: "Docker cannot remove a label, so Compose sees two containers for one service.",
-    remedy: "Remove the old container before your next `docker compose` command. That deletes its log and any \
+    remedy: "Remove the old container before you use Compose again. That deletes its log and any \
              old data outside its volumes.",
     reference: "docs/reference/access.md",
 };

@@ -19,8 +19,10 @@ pub(super) fn check(report: &Assessment) -> Result<(), String> {
             Vec::from_iter(step.remedy.all_commands()),
         );
         let only_repeats = !commands.is_empty() && commands.iter().all(|it| **it == again);
+        // A blocked step says what to correct before the check.
         !text.is_empty()
             && (!only_repeats
+                || step.remedy.is_blocked
                 || ["then ", "wait", "once "]
                     .iter()
                     .any(|word| text.contains(word)))
