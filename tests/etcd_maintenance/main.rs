@@ -23,6 +23,7 @@ mod repair;
 mod repair_site;
 mod restart;
 mod setups;
+mod slow_link;
 mod systemd;
 mod top;
 mod user;

@@ -29,6 +29,14 @@ pub struct RunArgs {
     /// Save the snapshot in this directory (default: kubectl-etcd/snapshots in the XDG state directory)
     #[arg(long, value_name = "DIRECTORY", help_heading = "Operation")]
     pub snapshot_dir: Option<PathBuf>,
+    /// Keep the safety snapshot in this directory on a healthy node, instead of downloading it
+    #[arg(
+        long,
+        value_name = "DIRECTORY",
+        help_heading = "Operation",
+        conflicts_with = "snapshot_dir"
+    )]
+    pub snapshot_on_node: Option<String>,
     /// Run this helper binary on the node instead of the built-in one
     #[arg(long, value_name = "FILE", help_heading = "Operation")]
     pub helper_binary: Option<PathBuf>,
@@ -106,6 +114,7 @@ impl RunArgs {
             choices: Choices {
                 overridden: self.overrides.0.clone(),
                 snapshot_dir: self.snapshot_dir.as_ref().map(absolute),
+                snapshot_on_node: self.snapshot_on_node.clone(),
                 helper_binary: self.helper_binary.as_ref().map(absolute),
                 wait: self.wait,
                 dial_timeout: self.access.etcd.dial_timeout,

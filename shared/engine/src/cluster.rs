@@ -34,6 +34,7 @@ pub struct Cluster {
     settings: Settings,
     discovery: RefCell<Option<Discovery>>,
     avoids_helper_pod: bool,
+    readers: RefCell<std::collections::BTreeMap<String, EtcdClient>>,
 }
 
 /// What the first observation found, so that later ones need no discovery.
@@ -42,6 +43,7 @@ struct Discovery {
     /// `None` if no member responded.
     cluster_id: Option<ClusterId>,
     report: AccessReport,
+    site: Option<String>,
     tls: TlsMaterial,
     /// The tunnel, such as a port-forward, that replaces direct connections.
     streams: Option<Arc<dyn StreamFactory>>,
@@ -68,6 +70,7 @@ impl Cluster {
             },
             discovery: RefCell::new(None),
             avoids_helper_pod: false,
+            readers: RefCell::default(),
         }
     }
 
@@ -107,7 +110,7 @@ impl Cluster {
         let member = members.next().ok_or_else(|| {
             ShownError::unknown("no member answers a linearizable read: the lock cannot be read")
         })?;
-        Ok(lock::holder(&self.client(member.endpoint()).await?).await?)
+        Ok(self.read(member.endpoint(), lock::holder).await?)
     }
 
     /// Returns a certificate verifier for the CA in use, if there is one.
@@ -115,6 +118,11 @@ impl Cluster {
         let discovery = self.discovery.borrow();
         let tls = &discovery.as_ref()?.tls;
         tls.ca.as_ref().and_then(|_| net::server_verifier(tls).ok())
+    }
+
+    /// See [`Observation::site`].
+    pub(crate) fn site(&self) -> Option<String> {
+        self.discovery.borrow().as_ref()?.site.clone()
     }
 
     pub fn settings(&self) -> &Settings {
@@ -181,6 +189,7 @@ impl Cluster {
         let dialer = access.dialer()?;
         let mut discovery = Discovery {
             cluster_id: None,
+            site: None,
             report: access.report.clone(),
             tls: access.tls.clone(),
             streams: access.streams.clone(),
@@ -193,6 +202,10 @@ impl Cluster {
             dialer,
         };
         let observation = observe(access, &options).await?;
+        self.settings
+            .nodes
+            .measure_download_rate(&observation)
+            .await;
         // Remember every member, so that later observations do not depend on the first seeds.
         for member in &observation.members {
             if let Some(endpoint) = &member.endpoint
@@ -207,6 +220,7 @@ impl Cluster {
         discovery.seeds.retain(|seed| !foreign_urls.contains(seed));
         discovery.cluster_id = ClusterView::new(&observation).answering_cluster();
         discovery.kubernetes.clone_from(&observation.kubernetes);
+        discovery.site = observation.site();
         *self.discovery.borrow_mut() = Some(discovery);
         Ok(observation)
     }
@@ -262,6 +276,34 @@ impl Cluster {
             client.authenticate(&login.name, &login.password).await?;
         }
         Ok(client)
+    }
+
+    /// Runs requests that change nothing, on the connection of the previous ones if that still works.
+    pub async fn read<T>(
+        &self,
+        endpoint: &str,
+        requests: impl AsyncFn(&EtcdClient) -> Result<T, EtcdError>,
+    ) -> Result<T, EtcdError> {
+        let mut kept = self.readers.borrow_mut().remove(endpoint);
+        loop {
+            let is_new = kept.is_none();
+            let client = match kept.take() {
+                Some(client) => client,
+                None => self.client(endpoint).await?,
+            };
+            match requests(&client).await {
+                Ok(value) => {
+                    self.readers
+                        .borrow_mut()
+                        .insert(endpoint.to_owned(), client);
+                    return Ok(value);
+                }
+                Err(error) if is_new || matches!(error, EtcdError::NoAnswer { .. }) => {
+                    return Err(error);
+                }
+                Err(_) => {}
+            }
+        }
     }
 
     /// Connects without logging in, and therefore needs no quorum. Fails before the first observation.

@@ -207,6 +207,16 @@ impl Context {
         if self.journal.is_some() {
             return Ok(());
         }
+        let run = self.run();
+        if let Some((recorded, reached)) = run
+            .site
+            .as_ref()
+            .zip(self.cluster.site())
+            .filter(|(recorded, reached)| *recorded != reached)
+        {
+            return Err(ShownError::refused(format!("{} is unfinished at {recorded}, but these flags reach {reached}, which may be another cluster with the same ids", run.title()))
+        .with_hint(format!("finish that run with its own flags:\n  kubectl etcd-replace resume {} {}", run.run, run.access_flags.join(" "))));
+        }
         let journal = Journal::open(&self.options.runs_dir, &self.lock_holder.run)?;
         let (run, stored_run) = (self.run.get_mut(), Run::load(journal.directory()));
         // `last_at` is the time of the last entry in this machine's journal, if there is one.
@@ -247,6 +257,7 @@ impl Context {
                 cluster: run.cluster,
                 old_id: run.old_id,
                 place: run.place,
+                site: self.cluster.site(),
                 stamp: run.stamp,
                 access_flags: options.access_flags.clone(),
                 aside_dir,

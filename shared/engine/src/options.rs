@@ -22,6 +22,9 @@ pub struct Choices {
     /// The names or ids of other broken members to remove together with the target.
     pub also_remove: Vec<String>,
     pub snapshot_dir: Option<PathBuf>,
+    /// The directory on a healthy node that gets the safety snapshot instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot_on_node: Option<String>,
     pub helper_binary: Option<PathBuf>,
     pub wait: Option<Duration>,
     pub dial_timeout: Option<Duration>,
@@ -57,6 +60,9 @@ impl Choices {
             overridden: union(self.overridden, earlier.overridden),
             no_learner: self.no_learner || earlier.no_learner,
             also_remove: union(self.also_remove, earlier.also_remove),
+            snapshot_on_node: self.snapshot_on_node.or(earlier
+                .snapshot_on_node
+                .filter(|_| self.snapshot_dir.is_none())),
             snapshot_dir: self.snapshot_dir.or(earlier.snapshot_dir),
             helper_binary: self.helper_binary.or(earlier.helper_binary),
             wait: self.wait.or(earlier.wait),
@@ -155,6 +161,10 @@ impl Options {
         let mut flags = vec![
             self.aside_flag(),
             path_flag("--snapshot-dir", choices.snapshot_dir.as_deref()),
+            choices
+                .snapshot_on_node
+                .as_ref()
+                .map(|it| format!("--snapshot-on-node {}", quote(it))),
             choices.no_learner.then(|| "--no-learner".to_owned()),
             self.helper_flag(),
             choices.wait.map(|it| format!("--wait {}s", it.as_secs())),

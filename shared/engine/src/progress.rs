@@ -54,6 +54,21 @@ impl RunningStep {
     }
 }
 
+fn describe(bar: &ProgressBar) -> String {
+    use indicatif::{HumanBytes, HumanDuration};
+    match bar.length().filter(|_| bar.position() > 0) {
+        Some(length) => format!(
+            "{}: {} of {}, {}/s, {} left",
+            bar.message(),
+            HumanBytes(bar.position()),
+            HumanBytes(length),
+            HumanBytes(bar.per_sec() as u64),
+            HumanDuration(bar.eta())
+        ),
+        None => bar.message(),
+    }
+}
+
 impl Progress {
     pub fn begin(&self, id: StepId, member: Option<String>) {
         let mut steps = self.steps.borrow_mut();
@@ -106,7 +121,7 @@ impl Progress {
             let Some(step) = steps.last_mut().filter(|_| !is_shown) else {
                 continue;
             };
-            let message = bar.map_or_else(|| step.id.activity().to_owned(), |bar| bar.message());
+            let message = bar.map_or_else(|| step.id.activity().to_owned(), |bar| describe(&bar));
             if let Some(line) = step.waiting_line(message, Instant::now()) {
                 printer.note(&line);
             }

@@ -47,7 +47,7 @@ impl EtcdClient {
         let connection = dialer.connect(endpoint).await?;
         Ok(Self {
             connection,
-            call_timeout,
+            call_timeout: call_timeout + dialer.link_allowance(),
             max_response_bytes: usize::MAX,
             token: None,
         })

@@ -3,7 +3,7 @@
 //! Opens TCP, TLS and gRPC connections to a member, directly or through a tunnel.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -55,6 +55,9 @@ pub struct Dialer {
     tls: Arc<ClientConfig>,
     factory: Arc<dyn StreamFactory>,
     dial_timeout: Duration,
+    /// The time of the first connection to any member. Members are dialled together, so it is the shortest.
+    link_time: Arc<OnceLock<Duration>>,
+    stream_window_bytes: u32,
 }
 
 impl Dialer {
@@ -63,6 +66,9 @@ impl Dialer {
         Self {
             tls,
             factory: Arc::new(Tcp),
+            link_time: Arc::default(),
+            // HTTP/2's default window of 64 kB would slow down snapshots.
+            stream_window_bytes: 4 << 20,
             dial_timeout,
         }
     }
@@ -84,7 +90,25 @@ impl Dialer {
 
     /// Returns the connection timeout, including the overhead of a tunnel.
     pub fn dial_timeout(&self) -> Duration {
-        self.dial_timeout + self.factory.overhead()
+        self.dial_timeout + self.factory.overhead() + self.link_allowance()
+    }
+
+    /// The time that is added to each timeout for the link to the members. It is zero on a local network.
+    pub fn link_allowance(&self) -> Duration {
+        let tenths = self
+            .link_time
+            .get()
+            .map_or(0, |time| time.as_millis() as u64 / 100);
+        Duration::from_millis(200 * tenths)
+    }
+
+    /// Makes the server wait after this many bytes of each response, until they have been read.
+    #[must_use]
+    pub fn with_stream_window(&self, bytes: u32) -> Self {
+        Self {
+            stream_window_bytes: bytes,
+            ..self.clone()
+        }
     }
 
     pub fn tls(&self) -> &Arc<ClientConfig> {
@@ -119,8 +143,17 @@ impl Dialer {
                 .map_err(|error| EtcdError::from_stream(&name, "the TLS handshake", &error))?;
             Ok(Box::new(stream) as Box<dyn Stream>)
         };
+        let (mut open, began) = (std::pin::pin!(open), tokio::time::Instant::now());
+        let mut result = timeout(self.dial_timeout(), &mut open).await;
+        // Another member's connection may have shown meanwhile that the link is slow.
         let time_limit = self.dial_timeout();
-        timeout(time_limit, open).await.unwrap_or_else(|_| {
+        if result.is_err() {
+            result = tokio::time::timeout_at(began + time_limit, open).await;
+        }
+        if matches!(result, Ok(Ok(_))) {
+            let _ = self.link_time.set(began.elapsed().min(self.dial_timeout));
+        }
+        result.unwrap_or_else(|_| {
             let (endpoint, timeout) = (name.clone(), time_limit);
             Err(if is_connected.load(Ordering::Relaxed) {
                 EtcdError::HandshakeTimeout { endpoint, timeout }
@@ -147,8 +180,7 @@ impl Dialer {
                 text: name.clone(),
                 why: error.to_string(),
             })?
-            // HTTP/2's default window of 64 kB would slow down snapshots.
-            .initial_stream_window_size(Some(4 * 1024 * 1024))
+            .initial_stream_window_size(Some(self.stream_window_bytes))
             .initial_connection_window_size(Some(8 * 1024 * 1024))
             // The number of requests that can be queued.
             .buffer_size(Some(64));

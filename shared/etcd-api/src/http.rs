@@ -2,6 +2,7 @@
 
 //! A minimal HTTP/1 client for pages such as `/health` and `/metrics`.
 
+use std::io::Read;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -79,6 +80,7 @@ impl HttpConnection {
         let endpoint = &self.endpoint;
         let request = http::Request::get(path)
             .header(http::header::HOST, endpoint.authority())
+            .header(http::header::ACCEPT_ENCODING, "gzip")
             .body(Empty::<Bytes>::new())
             .map_err(|error| EtcdError::broken(endpoint, call, error))?;
         let began = std::time::Instant::now();
@@ -95,11 +97,23 @@ impl HttpConnection {
             .and_then(|value| value.to_str().ok())
             .and_then(|text| jiff::fmt::rfc2822::parse(text).ok())
             .map(|zoned| zoned.timestamp());
-        let body = Limited::new(response.into_body(), MAX_PAGE_BYTES)
+        let is_compressed = response
+            .headers()
+            .get(http::header::CONTENT_ENCODING)
+            .is_some_and(|it| it == "gzip");
+        let mut body = Limited::new(response.into_body(), MAX_PAGE_BYTES)
             .collect()
             .await
             .map_err(|error| EtcdError::broken(endpoint, call, error))?
             .to_bytes();
+        if is_compressed {
+            let mut text = Vec::new();
+            flate2::bufread::GzDecoder::new(&body[..])
+                .take(MAX_PAGE_BYTES as u64)
+                .read_to_end(&mut text)
+                .map_err(|error| EtcdError::broken(endpoint, call, error))?;
+            body = text.into();
+        }
         Ok(HttpPage {
             status,
             // The strict check is several times faster than the lossy conversion.

@@ -28,6 +28,7 @@ mod raft_snapshot;
 mod read_ahead;
 mod recent_records;
 mod report;
+pub mod sentences;
 mod snapshot;
 mod source;
 mod state;

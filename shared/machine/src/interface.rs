@@ -63,6 +63,11 @@ pub trait Machine: Send + Sync {
 
     /// Starts the node helper so that it outlives this program, and returns its first line.
     async fn detach_helper(&self, arguments: &[&str]) -> io::Result<String>;
+
+    /// Returns the connection, if the machine is reached through one.
+    fn remote(&self) -> Option<&crate::RemoteMachine> {
+        None
+    }
 }
 
 impl dyn Machine + '_ {
@@ -87,6 +92,13 @@ impl dyn Machine + '_ {
             .collect();
         addresses.dedup();
         Ok(addresses)
+    }
+
+    /// The time to add to the timeout of a series of requests, which may include the upload of the inspector.
+    pub fn link_allowance(&self) -> std::time::Duration {
+        self.remote()
+            .map(|it| it.round_trip() * 40)
+            .unwrap_or_default()
     }
 
     /// Whether the path is known to exist.

@@ -6,9 +6,12 @@
 mod agent;
 pub mod container;
 pub mod cri;
+mod download;
+mod inspect;
 mod interface;
 #[cfg(target_os = "linux")]
 mod local;
+mod read_plan;
 mod remote;
 pub mod ssh;
 pub mod systemd;
@@ -18,12 +21,14 @@ mod tests;
 
 use std::sync::Arc;
 
+pub use download::Download;
 pub use interface::{CommandOutput, HELPER_INPUT, HELPER_NAME, Machine, Metadata, Socket};
 #[cfg(target_os = "linux")]
 pub use local::LocalMachine;
 use node_helper::HelperSource;
 pub use node_helper::long_version;
-pub use remote::connect_to_agent;
+pub use read_plan::ReadPlan;
+pub use remote::{RemoteMachine, SLOW_ROUND_TRIP, connect_to_agent};
 
 /// Returns this machine, if it runs Linux and can therefore be an etcd node.
 pub fn local(helper: &HelperSource) -> Option<Arc<dyn Machine>> {

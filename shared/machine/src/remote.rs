@@ -5,6 +5,8 @@
 
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use etcd_api::Stream;
@@ -23,24 +25,74 @@ const PATH: &str =
 const MAX_GREETING_BYTES: u64 = 500;
 const NO_INPUT: &[u8] = &[];
 
-pub(super) struct RemoteMachine {
+/// From this round trip on, saving bytes is worth more than the time that it takes.
+pub const SLOW_ROUND_TRIP: Duration = Duration::from_millis(15);
+
+pub struct RemoteMachine {
+    /// The shortest time that a request has taken.
+    round_trip_microseconds: AtomicU64,
+    download_rate: OnceCell<Option<f64>>,
+    /// The path of the uploaded inspector and the process that keeps it in memory, or why it cannot run.
+    pub(super) inspector: OnceCell<Result<(String, RemoteProcess), String>>,
     name: String,
     agent: Agent,
     /// Killed on drop, which ends the agent.
-    pub _ssh: Option<Child>,
+    pub(super) _ssh: Option<Child>,
     /// Set once `check_detach` has passed. Without ssh it starts out set, because the Docker and pod runners
     /// lock the database from a separate container.
     can_detach: OnceCell<()>,
 }
 
 impl RemoteMachine {
-    pub fn new(name: String, agent: Agent, ssh: Option<Child>) -> Self {
+    pub(super) fn new(name: String, agent: Agent, ssh: Option<Child>) -> Self {
         Self {
             name,
             agent,
             can_detach: OnceCell::new_with(ssh.is_none().then_some(())),
             _ssh: ssh,
+            round_trip_microseconds: AtomicU64::new(u64::MAX),
+            download_rate: OnceCell::new(),
+            inspector: OnceCell::new(),
         }
+    }
+
+    /// Zero until a request has been answered.
+    pub fn round_trip(&self) -> Duration {
+        match self.round_trip_microseconds.load(Ordering::Relaxed) {
+            u64::MAX => Duration::ZERO,
+            time => Duration::from_micros(time),
+        }
+    }
+
+    /// Completes when the node has answered a request that touches no disk.
+    pub async fn ping(&self) -> io::Result<()> {
+        self.query(&["version"]).await.map(drop)
+    }
+
+    /// The bytes per second, if they were measured.
+    pub fn download_rate(&self) -> Option<f64> {
+        *self.download_rate.get()?
+    }
+
+    pub async fn measure_download_rate(&self) {
+        self.download_rate
+            .get_or_init(async || {
+                let began = Instant::now();
+                let bytes = self
+                    .read_range("/dev/urandom", 0, 512 << 10)
+                    .await
+                    .ok()?
+                    .len();
+                Some(
+                    bytes as f64
+                        / began
+                            .elapsed()
+                            .saturating_sub(self.round_trip())
+                            .as_secs_f64()
+                            .max(0.001),
+                )
+            })
+            .await;
     }
 
     fn connection_lost_error(&self) -> io::Error {
@@ -48,7 +100,7 @@ impl RemoteMachine {
         io::Error::new(ErrorKind::ConnectionAborted, message)
     }
 
-    async fn start(&self, arguments: &[&str]) -> io::Result<RemoteProcess> {
+    pub(super) async fn start(&self, arguments: &[&str]) -> io::Result<RemoteProcess> {
         let encoded =
             node_helper::encode_arguments(arguments).ok_or(ErrorKind::ArgumentListTooLong)?;
         let process = self.agent.start(&encoded).await;
@@ -56,7 +108,12 @@ impl RemoteMachine {
     }
 
     /// Runs a helper command to its end, and returns its output whatever the exit code.
-    async fn output(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
+    pub(super) async fn output(
+        &self,
+        arguments: &[&str],
+        input: &[u8],
+    ) -> io::Result<CommandOutput> {
+        let began = Instant::now();
         let mut process = self.start(arguments).await?;
         // If the process stops reading, its exit code gives the reason.
         let _ = process.stdio.write_all(input).await;
@@ -67,6 +124,8 @@ impl RemoteMachine {
         }
         let exit = process.exit.await?;
         let code = exit.ok_or_else(|| self.connection_lost_error())?;
+        self.round_trip_microseconds
+            .fetch_min(began.elapsed().as_micros() as u64, Ordering::Relaxed);
         output.code = i32::try_from(code).ok().filter(|_| code != frames::KILLED);
         Ok(output)
     }
@@ -119,6 +178,10 @@ impl RemoteMachine {
 impl Machine for RemoteMachine {
     fn name(&self) -> &str {
         &self.name
+    }
+
+    fn remote(&self) -> Option<&Self> {
+        Some(self)
     }
 
     fn is_local(&self) -> bool {

@@ -167,6 +167,32 @@ impl Observation {
         })
     }
 
+    /// Where the cluster runs, if its URLs are private. etcd derives ids from URLs, so every copy of such a setup
+    /// has the same ids, and only this tells them apart.
+    pub fn site(&self) -> Option<String> {
+        self.members
+            .iter()
+            .filter(|it| it.listed.is_some() || self.list_source == ListSource::None)
+            .find_map(|member| {
+                let process = member.process.as_ref().filter(|it| it.pod.is_none())?;
+                let machine = process
+                    .seen_on
+                    .trim_start_matches("ssh://")
+                    .rsplit('@')
+                    .next()?;
+                match &process.setup.private_scope {
+                    Some(scope) => Some(format!("{scope} on {machine}")),
+                    None => (process.config.has_only_local_peers()
+                        && self
+                            .members
+                            .iter()
+                            .flat_map(|it| &it.process)
+                            .all(|it| it.seen_on == process.seen_on))
+                    .then(|| machine.to_owned()),
+                }
+            })
+    }
+
     /// Whether a quorum confirmed the member list. Otherwise it may be outdated, and must not justify a
     /// removal or replacement.
     pub fn has_current_list(&self) -> bool {

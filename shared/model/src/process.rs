@@ -50,6 +50,9 @@ pub struct ProcessObservation {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ProcessSetup {
+    /// The Docker network or container outside which its URLs have no meaning.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub private_scope: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub limits: Vec<ConfiguredLimit>,
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -46,6 +46,9 @@ pub struct StoredRaftState {
     pub last_committed: Option<etcd_files::EntryId>,
     /// Whether the leader's log has `last_committed`. `None` if that could not be determined.
     pub is_in_leader_log: Option<bool>,
+    /// The leader whose log has it, and that leader's term.
+    #[serde(skip)]
+    pub confirmed_by: Option<(MemberId, u64)>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

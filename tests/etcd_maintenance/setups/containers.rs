@@ -29,6 +29,8 @@ fn a_compose_member_is_replaced() {
     let (engine, address) = (site.user.access.clone(), site.lab.node(0).address);
     for access in [
         format!("{engine} --endpoints {address}:12379,{address}:22379,{address}:32379"),
+        format!("{engine} --endpoints demo-etcd2-1"),
+        format!("--endpoints {address}:12379 --ssh {{address}}"),
         "--ssh n1".to_owned(),
         engine,
     ] {
@@ -94,4 +96,52 @@ fn a_single_container_and_its_limits() {
             .to_string()
             .contains("--cpu-quota 1000")
     );
+}
+
+#[test]
+fn servers_with_the_same_ids_are_kept_apart() {
+    let mut site = Engines::new("alike", 2);
+    let engines = [0, 1].map(|node| format!("--docker-host {}", site.lab.node(node).docker_host()));
+    for node in 0..2 {
+        site.shell(node, "docker network create own; docker run -d --network own --name one -p 12379:2379 -v data:/data $IMAGE \
+            etcd --data-dir /data --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://0.0.0.0:2379");
+        site.user.access.clone_from(&engines[node]);
+        wait_for(&site.user, "healthy", 1, "");
+    }
+    let user = &site.user;
+    user.expect(
+        &user.health(&format!("--endpoints {}:12379", site.lab.node(0).address)),
+        2,
+        &["are different processes"],
+    );
+
+    drop(user.run_until(&user.replace("defrag --yes"), "snapshot"));
+    site.user.access.clone_from(&engines[0]);
+    assert!(
+        !wait_for(&site.user, "healthy", 1, "")["plan"]
+            .to_string()
+            .contains("resume")
+    );
+    site.user.expect(
+        &site.user.replace("resume --yes"),
+        3,
+        &["may be another cluster with the same ids"],
+    );
+
+    site.shell(
+        0,
+        &format!(
+            "cd /var/lib; {} >log 2>&1 & echo $! >pid",
+            site.lab.binaries().etcd.display()
+        ),
+    );
+    site.user.access = "--ssh n1".to_owned();
+    assert!(
+        wait_for(&site.user, "healthy", 1, "")
+            .to_string()
+            .contains("were not checked (one)")
+    );
+    site.shell(0, "kill -STOP $(cat /var/lib/pid)");
+    site.user.timeouts = ["2s", "2s"];
+    wait_for(&site.user, "quorum-lost", 1, "process-paused");
 }

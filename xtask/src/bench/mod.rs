@@ -21,6 +21,7 @@ mod ssh;
 mod startup;
 mod times;
 mod top;
+mod vpn;
 
 use base::error::ShownError;
 use clap::Subcommand;
@@ -45,6 +46,8 @@ pub enum Bench {
     Ssh,
     /// `kubectl etcd-health` without a quorum and with a dead machine, beside the healthy check
     Outage,
+    /// Health, `node`, `recover` and `top` over a slow link, beside one `ssh NODE sudo etcdctl`
+    Vpn(vpn::BenchVpn),
     /// `kubectl etcd-replace recover` beside `etcdutl snapshot restore` and two joins
     Recover(recover::BenchRecover),
     /// `kubectl etcd-replace salvage` beside `etcdutl defrag`
@@ -71,6 +74,7 @@ impl Bench {
             Self::Health(health) => health.run(printer),
             Self::Service(service) => service.run(printer),
             Self::Outage => outage::run(printer),
+            Self::Vpn(vpn) => vpn.run(printer),
             Self::Ssh => ssh::run(printer),
             Self::Recover(recover) => recover.run(printer),
             Self::Salvage(salvage) => salvage.run(printer),

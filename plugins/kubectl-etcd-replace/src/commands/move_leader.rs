@@ -20,6 +20,7 @@ Examples:
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
 // These shared flags have no effect on a transfer.
+#[command(mut_arg("snapshot_on_node", |arg| arg.hide(true)))]
 #[command(mut_arg("snapshot_dir", |arg| arg.hide(true)), mut_arg("wait", |arg| arg.hide(true)))]
 pub struct MoveLeaderArgs {
     /// The new leader: its node name, or its name, id or address [default: the fastest healthy follower]

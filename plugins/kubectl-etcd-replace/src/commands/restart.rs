@@ -20,6 +20,7 @@ Examples:
 #[derive(Args)]
 #[command(after_help = EXAMPLES, args = crate::overrides::flags(&[RefusalId::StartUnchecked]))]
 // A restart takes no snapshot.
+#[command(mut_arg("snapshot_on_node", |arg| arg.hide(true)))]
 #[command(mut_arg("snapshot_dir", |arg| arg.hide(true)))]
 pub struct RestartArgs {
     /// The node name, or the member's name, id or address [default: every member]

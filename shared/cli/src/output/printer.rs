@@ -134,7 +134,7 @@ impl Printer {
         };
         let bar = ProgressBar::with_draw_target(length, target);
         let template = if length.is_some() {
-            "{spinner} {msg} [{bar:30}] {bytes}/{total_bytes}"
+            "{spinner} {msg} [{bar:30}] {bytes}/{total_bytes}, {bytes_per_sec}, {eta} left"
         } else {
             "{spinner} {msg} {elapsed}"
         };

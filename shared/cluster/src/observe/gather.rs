@@ -68,10 +68,28 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         _ => expected.named.endpoints.clone(),
     };
     let manifest_folders = access.manifest_folders.clone();
-    collector.run(access).await;
+    let stall = Box::pin(
+        settings
+            .nodes
+            .wait_for_stall(settings.dial_timeout.min(settings.command_timeout) * 3 / 4),
+    );
+    let has_stalled =
+        match futures_util::future::select(Box::pin(collector.run(access)), stall).await {
+            futures_util::future::Either::Left(_) => false,
+            futures_util::future::Either::Right(((), run)) => {
+                run.await;
+                true
+            }
+        };
+    if has_stalled && collector.has_timeout() {
+        return Err(ShownError::unknown("the ssh connections stalled, so the state of the members is unknown").with_hint("check your network connection, and try again. If it is only slow, raise `--dial-timeout`"));
+    }
     settings.nodes.check_connections()?;
     neighbours::reject_separate_servers(&collector.processes)?;
 
+    if !settings.nodes.has_plain_routes() {
+        neighbours::reject_lookalikes(&collector.probes)?;
+    }
     if !settings.include_other_clusters {
         let (processes, probes) = (&mut collector.processes, &mut collector.probes);
         let note =
@@ -332,6 +350,18 @@ impl Collector {
             TaskResult::Peer(peer) => self.peer_handshakes.push(peer),
             TaskResult::Hash(endpoint, hash) => self.hashes.push((endpoint, hash)),
         }
+    }
+
+    fn has_timeout(&self) -> bool {
+        use ProbeErrorKind::{DialTimeout, HandshakeTimeout, NoAnswer};
+        let errors = self
+            .probes
+            .iter()
+            .flat_map(|it| [it.status.error(), it.linearizable_read.error()]);
+        errors
+            .chain(self.hashes.iter().map(|(_, hash)| hash.error()))
+            .flatten()
+            .any(|it| matches!(it.kind, DialTimeout | HandshakeTimeout | NoAnswer))
     }
 
     /// Returns the unresponsive hosts, but only if another member's response shows that the network works.

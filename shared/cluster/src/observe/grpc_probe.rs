@@ -93,7 +93,13 @@ impl Prober {
                 client.read(/* serializable */ false).await
             }
         };
-        match first_answer(self.call_timeout, HEDGE_DELAY, read).await {
+        match first_answer(
+            self.call_timeout + self.dialer.link_allowance(),
+            HEDGE_DELAY,
+            read,
+        )
+        .await
+        {
             Ok((read, took)) => Probe::answered(read, took),
             Err(error) => failed(&error),
         }

@@ -36,8 +36,11 @@ pub(super) async fn read_unresponsive(observation: &mut Observation, nodes: &Dis
                     attach_storage(&machine, installation.as_ref(), process, TIMEOUT).await;
                 } else {
                     // After a failure, the advice says that the files were not checked.
-                    let _ =
-                        tokio::time::timeout(TIMEOUT, attach_open_storage(&machine, process)).await;
+                    let _ = tokio::time::timeout(
+                        TIMEOUT + machine.link_allowance(),
+                        attach_open_storage(&machine, process),
+                    )
+                    .await;
                 }
             });
         }
@@ -48,24 +51,36 @@ pub(super) async fn read_unresponsive(observation: &mut Observation, nodes: &Dis
 /// Checks that the leader has what each stopped member had committed. It does not if the running
 /// members went back to older data.
 pub(super) async fn compare(observation: &mut Observation, nodes: &DiscoveredNodes) {
-    let Some(leader) = &leader_process(observation).cloned() else {
+    let Some((ref leader, leadership)) = leader_process(observation) else {
         return;
     };
     let mut comparisons = Vec::new();
     for raft in observation.members.iter_mut().filter_map(stored_state) {
-        let Some(entry) = raft.last_committed else {
+        // An operation observes the same files again. A leader never discards an entry during its term.
+        let Some(entry) = raft
+            .last_committed
+            .filter(|_| raft.confirmed_by != Some(leadership))
+        else {
             continue;
         };
         comparisons.push(async move {
-            let found = tokio::time::timeout(TIMEOUT, leader_has_entry(nodes, leader, entry));
+            let limit = TIMEOUT
+                + nodes
+                    .machine(&leader.seen_on)
+                    .map(|it| it.link_allowance())
+                    .unwrap_or_default();
+            let found = tokio::time::timeout(limit, leader_has_entry(nodes, leader, entry));
             raft.is_in_leader_log = found.await.unwrap_or_default();
+            raft.confirmed_by = Some(leadership).filter(|_| raft.is_in_leader_log == Some(true));
         });
     }
     join_all(comparisons).await;
 }
 
 /// Returns `None` if several members report that they lead, as after a forced start.
-fn leader_process(observation: &Observation) -> Option<&ProcessObservation> {
+fn leader_process(
+    observation: &Observation,
+) -> Option<(ProcessObservation, (model::MemberId, u64))> {
     let mut leaders = observation.members.iter().filter(|member| {
         member.status.value().is_some_and(|status| {
             Some(status.header.cluster_id) == observation.cluster_id
@@ -73,7 +88,12 @@ fn leader_process(observation: &Observation) -> Option<&ProcessObservation> {
         })
     });
     match (leaders.next(), leaders.next()) {
-        (Some(only_leader), None) => only_leader.process.as_ref(),
+        (Some(only_leader), None) => only_leader.process.clone().zip(
+            only_leader
+                .status
+                .value()
+                .map(|it| (it.leader, it.raft_term)),
+        ),
         _ => None,
     }
 }

@@ -99,6 +99,31 @@ pub(crate) fn reject_separate_servers(processes: &[ProcessObservation]) -> Resul
     .with_hint("name one of them at a time"))
 }
 
+/// Fails if two endpoints answer with the same ids from different processes.
+pub(crate) fn reject_lookalikes(probes: &[EndpointProbes]) -> Result<(), ShownError> {
+    let mut seen = std::collections::BTreeMap::new();
+    for answer in probes {
+        let Some((header, metrics)) = answer.header().zip(answer.metrics.value()) else {
+            continue;
+        };
+        let started = metrics.now.process_start_seconds;
+        if let Some((other, other_started)) = seen.insert(
+            (header.cluster_id, header.member_id),
+            (&answer.endpoint, started),
+        ) && other_started != started
+        {
+            return Err(ShownError::usage(format!(
+                "{other} and {} have the same ids, but are different processes",
+                answer.endpoint
+            ))
+            .with_hint(
+                "check that `--endpoints` and the other access flags name the same machine",
+            ));
+        }
+    }
+    Ok(())
+}
+
 /// Merges `new` with every cluster that shares an address with it.
 fn merge_cluster(clusters: &mut Vec<ClusterAddresses>, mut new: ClusterAddresses) {
     if new.peers.is_empty() && new.clients.is_empty() {

@@ -373,7 +373,9 @@ impl Prober {
         path: &str,
     ) -> Result<(HttpPage, Duration), EtcdError> {
         let began = Instant::now();
-        let page = connection.get(path, self.call_timeout).await?;
+        let page = connection
+            .get(path, self.call_timeout + self.dialer.link_allowance())
+            .await?;
         Ok((page, began.elapsed()))
     }
 

@@ -5,7 +5,7 @@
 
 mod candidate;
 mod copy;
-mod evidence;
+
 mod location;
 mod read;
 #[cfg(test)]

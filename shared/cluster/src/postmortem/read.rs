@@ -11,6 +11,7 @@ use db_report::{
     CheckOptions, FileSource, InspectOptions, WalReport, check_source, compare_with_log, inspect,
 };
 use diagnosis::report::{Assessment, Evidence};
+use etcd_files::sentences::{describe_database, describe_file_faults, describe_files, is_sound};
 use futures_util::future::join_all;
 use machine::Machine;
 use tokio::sync::oneshot;
@@ -18,7 +19,6 @@ use tokio::time::timeout;
 
 use super::candidate::{Candidate, candidates};
 use super::copy::{CopyError, copy_file};
-use super::evidence::{describe_database, describe_file_faults, describe_files, is_sound};
 use super::location::{DataLocation, find};
 use crate::access::DiscoveredNodes;
 
@@ -27,12 +27,9 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for copying a database, or checking the copy, when `--read-db` was given.
 const COPY_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The largest database that is read over ssh unless `--read-db` sets another limit.
-const SSH_LIMIT_BYTES: u64 = 256 << 20;
-
 #[derive(Clone, Debug, Default)]
 pub struct PostmortemOptions {
-    /// The size limit from `--read-db`. Without it, no database is copied through a Docker engine.
+    /// The size limit from `--read-db`. Without it, no database is copied.
     pub copy_bytes: Option<u64>,
     pub docker_context: Option<String>,
     /// The machines that the observation reached.
@@ -87,16 +84,29 @@ async fn check_member_files(candidate: &Candidate, options: &PostmortemOptions) 
             wal,
             data_dir,
         })) => {
-            let read = check_remote(machine.as_ref(), &data_dir, &wal, options.copy_bytes).await;
-            let sentences =
-                read.unwrap_or_else(|error| vec![format!("the database was not read: {error}")]);
+            let limit = options
+                .copy_bytes
+                .map_or(READ_TIMEOUT * 3, |_| COPY_TIMEOUT);
+            let sentences = match (
+                timeout(limit, machine.inspect(&["describe", &data_dir, &wal])).await,
+                options.copy_bytes,
+            ) {
+                (Ok(Ok(sentences)), _) => sentences,
+                (Ok(Err(_)), Some(bytes)) => check_remote(machine.as_ref(), &data_dir, &wal, bytes)
+                    .await
+                    .unwrap_or_else(|error| vec![format!("the database was not read: {error}")]),
+                (Ok(Err(reason)), None) => vec![format!(
+                    "the files were not checked: {reason}. `--read-db` copies them to this machine"
+                )],
+                (Err(_), _) => vec![timeout_message(limit)],
+            };
             (format!("{data_dir} on {}", machine.name()), sentences)
         }
         Ok(None) | Err(_) => return Vec::new(),
     };
     let evidence = sentences.into_iter().map(|text| Evidence {
         source: source.clone(),
-        text,
+        text: base::terminal::printable(&text),
     });
     evidence.collect()
 }
@@ -115,15 +125,14 @@ async fn check_local(data_dir: PathBuf, wal_dir: Option<PathBuf>) -> Vec<String>
 }
 
 /// Checks a node's files in memory, so that the cluster's Secrets never reach the local disk.
-/// `copy_bytes` is the size limit from `--read-db`. With it, the longer `COPY_TIMEOUT` applies.
+/// `limit` is the size from `--read-db`.
 pub(super) async fn check_remote(
     machine: &dyn Machine,
     data_dir: &str,
     wal: &str,
-    copy_bytes: Option<u64>,
+    mut limit: u64,
 ) -> Result<Vec<String>, CopyError> {
-    let time_limit = copy_bytes.map_or(READ_TIMEOUT, |_| COPY_TIMEOUT);
-    let mut limit = copy_bytes.unwrap_or(SSH_LIMIT_BYTES);
+    let time_limit = COPY_TIMEOUT;
     let check = async {
         let database =
             read_unchanged_file(machine, &format!("{data_dir}/member/snap/db"), limit).await?;

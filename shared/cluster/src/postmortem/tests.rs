@@ -173,7 +173,7 @@ async fn a_damaged_wal_is_found_in_memory_and_the_size_limit_applies() {
     let data = dir.path().display().to_string();
     let wal = format!("{data}/member/wal");
     let machine = machine::local(&Default::default()).unwrap();
-    let check = |limit| super::read::check_remote(machine.as_ref(), &data, &wal, Some(limit));
+    let check = |limit| super::read::check_remote(machine.as_ref(), &data, &wal, limit);
     assert!(check(u64::MAX).await.unwrap()[0].contains("every page"));
     assert!(
         check(1)
@@ -208,7 +208,7 @@ async fn writes_that_a_well_formed_tree_has_lost_are_found_in_memory_and_on_disk
     let data = dir.path().display().to_string();
     let wal = format!("{data}/member/wal");
     let machine = machine::local(&Default::default()).unwrap();
-    let in_memory = super::read::check_remote(machine.as_ref(), &data, &wal, None).await;
+    let in_memory = super::read::check_remote(machine.as_ref(), &data, &wal, u64::MAX).await;
     let crashed = assessment(dir.path(), ProcessState::Exited, LOG);
     let on_disk = std::thread::spawn(|| evidence(crashed)).join().unwrap();
     for found in [in_memory.unwrap(), on_disk].map(|found| found.join("\n")) {

@@ -3,6 +3,7 @@
 //! Reads the data for the `top` command: which keys fill a running cluster, and how often they are written.
 
 mod contents;
+mod estimate;
 mod member;
 mod scan;
 mod source;

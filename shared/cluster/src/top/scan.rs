@@ -54,19 +54,7 @@ pub(super) async fn count_keys(
         for pair in &response.kvs {
             let current_bytes = (pair.key.len() + pair.value.len()) as u64;
             let old_revisions = old_revisions(pair, &pairs_at_compaction, compact_revision);
-            let estimate = current_bytes.saturating_mul(old_revisions);
-            // The estimate assumes that old values had the current size. If it exceeds twice the used
-            // space, the value must have grown, so no history is attributed to the key.
-            let history_bytes = if estimate / 2 > used_bytes {
-                0
-            } else {
-                estimate.min(used_bytes)
-            };
-            let key_usage = KeyUsage {
-                current_bytes,
-                history_bytes,
-                old_revisions,
-            };
+            let key_usage = key_usage(current_bytes, old_revisions, used_bytes);
             tally.add(&pair.key, &pair.value, key_usage);
             sizes.push((&pair.key[..], current_bytes));
         }
@@ -83,8 +71,24 @@ pub(super) async fn count_keys(
     Ok(())
 }
 
+pub(super) fn key_usage(current_bytes: u64, old_revisions: u64, used_bytes: u64) -> KeyUsage {
+    let estimate = current_bytes.saturating_mul(old_revisions);
+    // The estimate assumes that old values had the current size. If it exceeds twice the used
+    // space, the value must have grown, so no history is attributed to the key.
+    let history_bytes = if estimate / 2 > used_bytes {
+        0
+    } else {
+        estimate.min(used_bytes)
+    };
+    KeyUsage {
+        current_bytes,
+        history_bytes,
+        old_revisions,
+    }
+}
+
 /// Reads the keys that have changed since the compaction, as they were at `compact_revision`.
-async fn read_versions_at_compaction(
+pub(super) async fn read_versions_at_compaction(
     member: &MemberReader,
     pairs: &[KeyValue],
     compact_revision: i64,
@@ -110,7 +114,11 @@ async fn read_versions_at_compaction(
 }
 
 /// Counts a key's stored old revisions: the growth of its version since the compaction.
-fn old_revisions(pair: &KeyValue, pairs_at_compaction: &[KeyValue], compact_revision: i64) -> u64 {
+pub(super) fn old_revisions(
+    pair: &KeyValue,
+    pairs_at_compaction: &[KeyValue],
+    compact_revision: i64,
+) -> u64 {
     match pairs_at_compaction.binary_search_by(|old| old.key.cmp(&pair.key)) {
         // The key was created after the compaction, so every version since 1 is still stored.
         _ if pair.create_revision > compact_revision => pair.version.abs_diff(1),
@@ -121,11 +129,12 @@ fn old_revisions(pair: &KeyValue, pairs_at_compaction: &[KeyValue], compact_revi
 }
 
 /// Adds the writes of the next `duration` to `tally`. Returns the seconds that they cover, or
-/// `None` if `duration` is zero.
+/// `None` if `duration` is zero. It ends early once the values exceed `bytes_left`.
 pub(super) async fn count_writes(
     member: &MemberReader,
     tally: &RefCell<Tally>,
     duration: Duration,
+    mut bytes_left: usize,
 ) -> Result<Option<f64>, ShownError> {
     if duration.is_zero() {
         return Ok(None);
@@ -135,6 +144,7 @@ pub(super) async fn count_writes(
     let mut watch = member.watch(start_revision + 1).await?;
     let deadline = Instant::now() + duration;
     while Instant::now() < deadline
+        && bytes_left > 0
         && let Ok(response) = timeout_at(deadline, watch.next()).await
     {
         let response = response.ok_or_else(|| ShownError::unknown("the watch ended early"))??;
@@ -146,6 +156,7 @@ pub(super) async fn count_writes(
             };
             tally.borrow_mut().add_write(&pair.key, &pair.value, change);
             last_seen_revision = pair.mod_revision;
+            bytes_left = bytes_left.saturating_sub(pair.value.len());
         }
     }
     drop(watch);

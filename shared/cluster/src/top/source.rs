@@ -13,6 +13,7 @@ use kubernetes::{KubeLogin, metrics_page};
 use model::{AlarmKind, Observation, Via};
 use usage::{Report, Source, Tally};
 
+use super::estimate;
 use super::member::MemberReader;
 use super::scan;
 use crate::access::{Origin, Settings, kube_options, open};
@@ -78,21 +79,40 @@ async fn from_member(
     let (endpoint, mut report) = choose_member(&observation)?;
     // etcd can be reached, so a later failure is an error, which the metrics would hide.
     *may_fall_back = false;
-    let member = match etcdctl {
-        Some(etcdctl) => MemberReader::Etcdctl(etcdctl, endpoint),
-        None => {
-            let mut client =
-                EtcdClient::connect(&dialer, &endpoint, settings.command_timeout).await?;
-            if let Some(login) = &settings.login {
-                client.authenticate(&login.name, &login.password).await?;
-            }
-            MemberReader::Grpc(Box::new(client))
+    let connect = async |dialer: &etcd_api::Dialer| {
+        let mut client = EtcdClient::connect(dialer, &endpoint, settings.command_timeout).await?;
+        if let Some(login) = &settings.login {
+            client.authenticate(&login.name, &login.password).await?;
         }
+        Ok::<_, ShownError>(client)
+    };
+    let mut member = match etcdctl {
+        Some(etcdctl) => MemberReader::Etcdctl(etcdctl, endpoint.clone()),
+        None => MemberReader::Grpc(Box::new(connect(&dialer).await?)),
+    };
+    let mut length_client = None;
+    if estimate::is_needed(&member, &report).await {
+        let dialers = [estimate::READ_WINDOW_BYTES, estimate::LENGTH_WINDOW_BYTES]
+            .map(|bytes| dialer.with_stream_window(bytes));
+        let clients = try_join(connect(&dialers[0]), connect(&dialers[1])).await?;
+        (member, length_client) = (MemberReader::Grpc(Box::new(clients.0)), Some(clients.1));
+    }
+    let watch_bytes = if length_client.is_some() {
+        estimate::WATCH_BYTES
+    } else {
+        usize::MAX
     };
     let tally = RefCell::new(Tally::default());
     // The outer `Ok` keeps a failed watch from cancelling the scan of the keys.
-    let writes = async { Ok(scan::count_writes(&member, &tally, sample).await) };
-    let keys = scan::count_keys(&member, &tally, &mut report, progress);
+    let writes = async { Ok(scan::count_writes(&member, &tally, sample, watch_bytes).await) };
+    let keys = async {
+        match &length_client {
+            Some(length_client) => {
+                estimate::count_keys(&member, length_client, &tally, &mut report, progress).await
+            }
+            None => scan::count_keys(&member, &tally, &mut report, progress).await,
+        }
+    };
     let result = try_join(keys, writes).await;
     let hint = "this command must be allowed to read every key. For a slow member, raise `--command-timeout`";
     let (_, sampled_seconds) = result.map_err(|error| error.with_hint(hint))?;

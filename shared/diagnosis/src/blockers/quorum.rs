@@ -48,12 +48,32 @@ impl ClusterView<'_> {
         // `--salvage` is harmless: `recover` ignores it if it finds an undamaged database and log after all.
         match is_all_damaged {
             true => self.recover_command_with(" --dry-run --salvage"),
+            false if self.is_in_compose() => self.recover_command_with(" --dry-run"),
             false => Command::run(Operation::CompareFiles, &self.direct_access()),
         }
     }
 
     pub fn recover_command_with(&self, options: &str) -> Command {
-        Command::consent(&format!("recover{options}"), &self.direct_access())
+        self.allowing_compose(Command::consent(
+            &format!("recover{options}"),
+            &self.direct_access(),
+        ))
+    }
+
+    pub(crate) fn is_in_compose(&self) -> bool {
+        self.presumed_members()
+            .flat_map(|it| &it.observed.process)
+            .any(|it| it.setup.compose_project.is_some())
+    }
+
+    pub(crate) fn allowing_compose(&self, command: Command) -> Command {
+        match planner::RefusalId::ComposeProject
+            .override_flag()
+            .filter(|_| self.is_in_compose())
+        {
+            Some(flag) => command.overriding(flag),
+            None => command,
+        }
     }
 
     /// Returns access flags that reach the nodes without the API server, which needs a quorum.

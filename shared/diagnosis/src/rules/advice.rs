@@ -115,7 +115,7 @@ impl<'a> ClusterView<'a> {
                 blocker.remedy
             );
         }
-        if is_in_compose(member) {
+        if self.is_in_compose() {
             finding.remedy.text += " The old container stays in its Compose project, so check again afterwards, and remove it before you use Compose again.";
             finding = finding.with_command(self.commands().health_command());
         }
@@ -318,14 +318,7 @@ impl<'a> ClusterView<'a> {
             member: member.cli_name(),
             also_remove: also_remove.to_vec(),
         };
-        let command = Command::run(operation, &self.node_access(member));
-        match RefusalId::ComposeProject
-            .override_flag()
-            .filter(|_| is_in_compose(member))
-        {
-            Some(flag) => command.overriding(flag),
-            None => command,
-        }
+        self.allowing_compose(Command::run(operation, &self.node_access(member)))
     }
 
     /// Returns the access flags that reach the member's node.
@@ -406,12 +399,4 @@ fn blocker_against_advice(candidate: &Candidate<'_>) -> Option<Refusal> {
         id if id.asks_for_consent() => may_hold_only_copy,
         _ => true,
     })
-}
-
-fn is_in_compose(member: &MemberView<'_>) -> bool {
-    member
-        .observed
-        .process
-        .as_ref()
-        .is_some_and(|it| it.setup.compose_project.is_some())
 }

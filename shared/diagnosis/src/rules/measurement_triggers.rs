@@ -189,8 +189,9 @@ fn has_delayed_answer(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
         .responding_members()
         .filter_map(|other| other.observed.serializable_read.took_ms());
     let mut quorum_times = times.into_iter().flatten();
-    quorum_times.any(|quorum_ms| quorum_ms - serializable_ms >= SLOW_SECONDS * 1000.0)
-        || others.any(|other_ms| serializable_ms - other_ms >= 250.0)
+    quorum_times
+        .any(|quorum_ms| quorum_ms - serializable_ms >= SLOW_SECONDS * 1000.0 + member.link_ms)
+        || others.any(|other_ms| serializable_ms - other_ms >= 250.0 + member.link_ms)
 }
 
 fn has_slow_metrics(view: &ClusterView<'_>) -> bool {

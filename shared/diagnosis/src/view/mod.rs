@@ -62,12 +62,20 @@ pub struct MemberView<'a> {
     /// Whether the member responds with the ids in the member list, and has not split off into a
     /// cluster of its own.
     pub answers_as_listed: bool,
+    /// The time that this machine's link adds to a request: that of the fastest local read of any member.
+    pub(crate) link_ms: f64,
     /// Scanned on first use, because a replacement builds many views and rarely needs it.
     log: OnceCell<Option<LogReading>>,
 }
 
 impl<'a> ClusterView<'a> {
     pub fn new(observation: &'a Observation) -> Self {
+        let reads = observation
+            .members
+            .iter()
+            .filter_map(|it| it.serializable_read.took_ms());
+        // No link takes longer than this, so the rest is slowness that all members share.
+        let link_ms = reads.reduce(f64::min).unwrap_or(0.0).min(1500.0);
         let mut members: Vec<_> = observation
             .members
             .iter()
@@ -75,6 +83,7 @@ impl<'a> ClusterView<'a> {
                 observed: member,
                 health: member_health(observation, member),
                 answers_as_listed: health::answers_as_listed(observation, member),
+                link_ms,
                 log: OnceCell::new(),
             })
             .collect();
@@ -307,7 +316,8 @@ impl<'a> MemberView<'a> {
         });
         let has_no_alarm = observed.alarms.value().is_some_and(Vec::is_empty);
         let took_ms = observed.linearizable_read.took_ms();
-        took_ms.is_some_and(|ms| ms > LATE_MS) || (self.is_voter() && page_fails && has_no_alarm)
+        took_ms.is_some_and(|ms| ms > LATE_MS + self.link_ms)
+            || (self.is_voter() && page_fails && has_no_alarm)
     }
 
     /// Returns the first API error if no request was answered and that error is one of `kinds`.

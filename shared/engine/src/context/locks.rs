@@ -221,8 +221,13 @@ impl Context {
         }
         let mut retry = Retry::for_seconds(RETRY_SECONDS);
         loop {
-            let holder =
-                async { Ok::<_, Failure>(lock::holder(&self.survivor_client().await?).await?) };
+            let holder = async {
+                Ok::<_, Failure>(
+                    self.cluster
+                        .read(self.survivor_endpoint()?, lock::holder)
+                        .await?,
+                )
+            };
             match holder.await {
                 Ok(holder) => {
                     return self

@@ -155,16 +155,25 @@ impl Context {
             ids.sort_unstable();
             ids
         };
-        for endpoint in &self.peers.survivor_endpoints {
-            let client = self.cluster.client(endpoint).await?;
-            let probe = client.read(/* serializable */ false).await?;
+        let endpoints = &self.peers.survivor_endpoints;
+        let ask = async |client: &EtcdClient| {
+            Ok((
+                client.read(/* serializable */ false).await?,
+                client.member_list(/* linearizable */ true).await?,
+            ))
+        };
+        let answers = futures_util::future::try_join_all(
+            endpoints.iter().map(|it| self.cluster.read(it, &ask)),
+        )
+        .await?;
+        for (endpoint, (probe, (_, list))) in endpoints.iter().zip(answers) {
             let cluster = probe.header.cluster_id;
             if Some(cluster) != self.peers.cluster {
                 return Err(ShownError::failed(format!(
                     "{endpoint} answers for another cluster, {cluster}"
                 )));
             }
-            let (_, list) = client.member_list(/* linearizable */ true).await?;
+
             let (first_endpoint, expected) = agreed.get_or_insert_with(|| (endpoint, list.clone()));
             if ids(&list) != ids(expected) {
                 return Err(ShownError::failed(format!(

@@ -35,6 +35,8 @@ pub enum Event {
         old_id: Option<MemberId>,
         /// Where the member's process runs.
         place: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        site: Option<String>,
         /// The timestamp in the names that old data gets when it is set aside.
         stamp: String,
         access_flags: Vec<String>,

@@ -32,6 +32,9 @@ pub struct Run {
     pub old_id: Option<MemberId>,
     /// Where the member's process runs, such as `container "etcd" on ssh://root@10.0.0.2`.
     pub place: String,
+    /// See [`model::Observation::site`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub site: Option<String>,
     /// The timestamp in the names that old data gets when it is set aside.
     pub stamp: String,
     /// `user@machine`.
@@ -110,6 +113,7 @@ impl Run {
                 cluster,
                 old_id,
                 place,
+                site,
                 stamp,
                 access_flags,
                 aside_dir,
@@ -134,6 +138,7 @@ impl Run {
                     cluster,
                     old_id,
                     place,
+                    site,
                     stamp,
                     access_flags,
                     aside_dir,
@@ -271,6 +276,7 @@ mod tests {
             cluster: "c1".to_owned(),
             old_id: Some(MemberId(0xa1)),
             place: "container".to_owned(),
+            site: None,
             stamp: "20261122T101530Z".to_owned(),
             access_flags: Vec::new(),
             aside_dir: Some("/mnt/b".to_owned()),

@@ -39,9 +39,16 @@ pub fn unfinished_runs(observation: &Observation) -> Vec<UnfinishedRun> {
         }
     };
     let runs = load_runs(&directory).unwrap_or_default().into_iter();
-    runs.filter(|run| run.is_unfinished() && is_of_cluster(run) && !was_abandoned(run, observation))
-        .map(describe)
-        .collect()
+    runs.filter(|run| {
+        run.is_unfinished()
+            && (run.site.is_none()
+                || run.site == observation.site()
+                || run.access_flags == observation.access.flags)
+            && is_of_cluster(run)
+            && !was_abandoned(run, observation)
+    })
+    .map(describe)
+    .collect()
 }
 
 /// Whether a recovery has lost its lock on every node, as it does when a colleague abandons it.

@@ -11,7 +11,7 @@ const HEAD_BYTES: u64 = 65 << 10;
 /// The most pages read from one tree, so that the walk of a damaged tree ends. A member list needs far fewer.
 const MAX_PAGES: u64 = 32;
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum DatabaseState {
     Readable {
         members: Vec<Member>,

@@ -20,7 +20,7 @@ const LARGE_PROBE_BYTES: u64 = 4 << 20;
 
 /// Identifies a raft entry. The index and term are not enough, because members that revert to old data use
 /// them again for different entries.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct EntryId {
     pub index: u64,
     pub term: u64,
@@ -92,7 +92,7 @@ where
 
 /// A summary of consecutive records of a segment, usually its last ones. `commit_index` and `entry_term` are
 /// 0 if none of the records gives a value for them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct WalTail {
     pub commit_index: u64,
     /// The highest term of an entry or a snapshot. A failed election does not raise it.
@@ -139,6 +139,15 @@ impl WalTail {
     pub fn last_committed(&self) -> Option<EntryId> {
         let mut entries = self.entries.iter().copied();
         entries.rfind(|it| it.index <= self.commit_index && it.checksum != 0)
+    }
+
+    /// Drops the entries that no public method returns, so that the summary is small.
+    #[must_use]
+    pub fn shortened(self) -> Self {
+        Self {
+            entries: Vec::from_iter(self.last_committed()),
+            ..self
+        }
     }
 
     fn discard_entries_after(&mut self, index: u64) {

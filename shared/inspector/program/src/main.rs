@@ -1,23 +1,35 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Checks etcd's files where they are, and prints the result as JSON. It writes no file.
+//! Checks etcd's files where they are, and prints the result as JSON. It changes none of them.
 //!
 //! | Arguments | Output |
 //! |---|---|
 //! | `member SNAP_DIRECTORY WAL_DIRECTORY FILE…` | A `MemberSummary`, if every FILE can be read |
 //! | `database FILE` | A `DatabaseSummary` |
 //! | `log DIRECTORY` | The `WalHistory`, or `null` if the log has a fault |
+//! | `describe DATA_DIRECTORY WAL_DIRECTORY` | Sentences about the damage |
+//! | `raft SEGMENT DATABASE` | The `WalTail` and the `DatabaseState` |
+//! | `find SEGMENT ENTRY` | Whether the segment has an `EntryId`, which is given as JSON |
+//! | `send FILE`, `send-snapshot ETCDCTL FLAG…` | Compressed bytes. See [`transfer`]. |
+//! | `save-snapshot FILE ETCDCTL FLAG…` | The size and checksum of the new, verified file |
+//! | `stay` | Its process id. It then waits, so that `/proc/PID/exe` needs no second upload. |
 //! | `probe` | `null`, which shows that the binary can run |
 //!
 //! The plugin that embeds this binary is its only caller, so the output has no stable format.
 
+mod transfer;
+
 use std::error::Error;
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, Write as _};
-use std::path::PathBuf;
+use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write as _};
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::task::{Context, Poll, Waker};
 
-use etcd_files::{CheckOptions, DatabaseSummary, MemberSummary, check_file, sound_history};
+use etcd_files::{
+    CheckOptions, DatabaseSummary, EntryId, MemberSummary, WalTail, check_file,
+    read_database_state, sound_history,
+};
 
 fn main() -> ExitCode {
     let mut arguments = std::env::args_os().skip(1);
@@ -44,6 +56,48 @@ fn run(command: &str, paths: &[PathBuf]) -> Result<(), Box<dyn Error>> {
             print(&DatabaseSummary::from(&report))
         }
         ("log", [directory]) => print(&sound_history(directory)?),
+        ("describe", [data_dir, wal_dir]) => {
+            let wal_dir = Some(wal_dir.clone()).filter(|it| *it != data_dir.join("member/wal"));
+            let options = etcd_files::InspectOptions {
+                check: CheckOptions::default(),
+                wal_dir,
+            };
+            print(&etcd_files::sentences::describe_files(
+                &etcd_files::inspect(data_dir, &options, &|_| ())?,
+            ))
+        }
+        ("raft", [segment, database]) => {
+            let tail = finish(WalTail::read(segment.metadata()?.len(), |offset, bytes| {
+                read_range(segment, offset, bytes)
+            }));
+            print(&(
+                tail.map(WalTail::shortened),
+                finish(read_database_state(|offset, bytes| {
+                    read_range(database, offset, bytes)
+                })),
+            ))
+        }
+        ("find", [segment, entry]) => {
+            let entry: EntryId = serde_json::from_str(&entry.to_string_lossy())?;
+            print(&finish(
+                entry.is_in_segment(segment.metadata()?.len(), |offset, bytes| {
+                    read_range(segment, offset, bytes)
+                }),
+            ))
+        }
+        ("send", [path]) => Ok(transfer::send(File::open(path)?)?),
+        ("send-snapshot", [etcdctl, flags @ ..]) => {
+            Ok(transfer::send(transfer::snapshot(etcdctl, flags)?)?)
+        }
+        ("save-snapshot", [path, etcdctl, flags @ ..]) => {
+            print(&transfer::save(transfer::snapshot(etcdctl, flags)?, path)?)
+        }
+        ("stay", []) => {
+            writeln!(io::stdout(), "{}", std::process::id())?;
+            loop {
+                std::thread::park();
+            }
+        }
         ("probe", []) => print(&()),
         _ => Err(format!("unknown command \"{command}\"").into()),
     }
@@ -66,4 +120,19 @@ fn print(value: &impl serde::Serialize) -> Result<(), Box<dyn Error>> {
     let mut stdout = BufWriter::with_capacity(1 << 16, io::stdout().lock());
     serde_json::to_writer(&mut stdout, value)?;
     Ok(stdout.flush()?)
+}
+
+async fn read_range(path: &Path, offset: u64, limit: u64) -> Option<Vec<u8>> {
+    let (mut file, mut bytes) = (File::open(path).ok()?, Vec::new());
+    file.seek(SeekFrom::Start(offset)).ok()?;
+    file.take(limit).read_to_end(&mut bytes).ok()?;
+    Some(bytes)
+}
+
+/// Runs a future whose reads block instead of yielding.
+fn finish<T>(future: impl Future<Output = Option<T>>) -> Option<T> {
+    match std::pin::pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(value) => value,
+        Poll::Pending => None,
+    }
 }

@@ -46,13 +46,15 @@ pub struct Unit(pub(super) String);
 impl Unit {
     /// Lists the existing units that match these names or patterns. Without systemd, the list is empty.
     pub async fn list(machine: &dyn Machine, patterns: &[&str]) -> io::Result<Vec<Self>> {
+        let command = [&["env", "TZ=UTC", "systemctl", "show", "--"], patterns].concat();
+        let show = tokio::time::timeout(TIMEOUT + machine.link_allowance(), machine.run(&command));
         // This is how sd_booted(3) detects systemd.
-        if !machine.exists("/run/systemd/system").await {
+        let (has_systemd, output) = tokio::join!(machine.exists("/run/systemd/system"), show);
+        if !has_systemd {
             // `exists` is also false after a lost connection, which must be an error.
             return machine.check_connection().map(|()| Vec::new());
         }
-        let command = [&["env", "TZ=UTC", "systemctl", "show", "--"], patterns].concat();
-        let output = tokio::time::timeout(TIMEOUT, machine.run(&command)).await??;
+        let output = output??;
         if output.code != Some(0) {
             return Err(io::Error::other(
                 String::from_utf8_lossy(&output.stderr).trim(),

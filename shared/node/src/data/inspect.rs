@@ -42,7 +42,11 @@ pub async fn inspect(
     let member_label = runner.description();
     // An `--aside-dir` inside the data directory is refused without being inspected.
     let aside = paths.aside_dir.as_ref().filter(|dir| !dir.is_inside_data());
-    let lines = run_commands(runner, paths, aside).await?;
+    let missing = tls_files::check_missing(runner, &paths.tls_files);
+    let (lines, missing_tls_files) = match runner.is_concurrent() {
+        true => tokio::try_join!(run_commands(runner, paths, aside), missing)?,
+        false => (run_commands(runner, paths, aside).await?, missing.await?),
+    };
     let (aside_lines, lines): (Vec<_>, Vec<_>) = lines
         .into_iter()
         .partition(|line| aside.is_some_and(|aside| aside.is_inspection_result(line)));
@@ -70,7 +74,7 @@ pub async fn inspect(
         view.aside = Some(usage);
         obstacles.extend(aside_obstacles);
     }
-    obstacles.extend(tls_files::check_missing(runner, &paths.tls_files).await?);
+    obstacles.extend(missing_tls_files);
 
     view.certificates = certificates::from_output(&lines, paths);
     if view.member_present || view.wal_present {

@@ -31,6 +31,10 @@ impl UnitControl {
         Self { runner, name }
     }
 
+    pub fn on(&self, machine: &Arc<dyn Machine>) -> Self {
+        Self::new(Arc::clone(machine), self.name.clone())
+    }
+
     pub fn machine(&self) -> &dyn Machine {
         self.runner.machine.as_ref()
     }
@@ -108,11 +112,15 @@ impl UnitControl {
 
     /// Writes each file atomically and durably, in order.
     pub async fn write(&self, files: &[NewFile]) -> Result<(), NodeError> {
+        let directories =
+            std::collections::BTreeSet::from_iter(files.iter().map(NewFile::directory));
+        if !files.is_empty() {
+            self.run(&Vec::from_iter(
+                ["mkdir", "-p", "-m", "755"].into_iter().chain(directories),
+            ))
+            .await?;
+        }
         for file in files {
-            if !self.exists(file.directory()).await? {
-                self.run(&["mkdir", "-p", "-m", "755", file.directory()])
-                    .await?;
-            }
             let [option, value] = match file.permissions_from.as_deref() {
                 Some(reference_file) => ["--like", reference_file],
                 None => ["--mode", "644"],

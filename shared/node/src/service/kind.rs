@@ -60,6 +60,8 @@ fn build_manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
         nodes: request.settings.nodes.clone(),
         aside_dir: request.aside_dir.map(str::to_owned),
         version: version.into(),
+        load_reads: Default::default(),
+        view_reads: Default::default(),
         initial_service: Default::default(),
     })
 }

@@ -70,6 +70,8 @@ pub(super) struct ServiceManager {
     pub nodes: DiscoveredNodes,
     /// `--aside-dir`: where the old data is kept.
     pub aside_dir: Option<String>,
+    pub load_reads: machine::ReadPlan,
+    pub view_reads: machine::ReadPlan,
     pub version: Cell<Option<Version>>,
     /// The result of the first `load`, on which the operation's plan is based.
     pub initial_service: OnceCell<Service>,
@@ -82,8 +84,16 @@ impl ServiceManager {
 
     /// Reads the unit and its files. Refuses if the data paths have changed since the first call.
     pub(super) async fn load(&self) -> Result<Service, NodeError> {
-        let (machine, runner) = (self.control.machine(), &self.control.runner);
-        let unit = self.control.unit().await?;
+        self.load_reads
+            .run(&self.control.runner.machine, async |machine| {
+                self.load_with(&self.control.on(machine)).await
+            })
+            .await
+    }
+
+    pub(super) async fn load_with(&self, control: &UnitControl) -> Result<Service, NodeError> {
+        let (machine, runner) = (control.machine(), &control.runner);
+        let unit = control.unit().await?;
         let refuse = |error| self.refuse(self.unit_obstacle(&error));
         let (config, mut paths, program) = if let Some(distribution) = self.rancher {
             let server = RancherServer::load(machine, distribution, Some(&unit))

@@ -25,13 +25,39 @@ const LOG_LINES: u32 = 1000;
 
 impl ServiceManager {
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
-        let (service, runner) = (self.load().await?, &self.control.runner);
-        let (inspection, locked_by_us, running_etcd, etcd_version) = tokio::try_join!(
-            data::inspect(runner, &service.paths),
+        self.view_reads
+            .run(&self.control.runner.machine, async |machine| {
+                Box::pin(self.view_with(&self.control.on(machine))).await
+            })
+            .await
+    }
+
+    async fn view_with(
+        &self,
+        control: &super::control::UnitControl,
+    ) -> Result<NodeView, NodeError> {
+        let runner = &control.runner;
+        // A later load fails if the data has moved, so the data can be inspected meanwhile.
+        let known_paths = self.initial_service.get().map(|it| &it.paths);
+        let early = futures_util::future::OptionFuture::from(
+            known_paths.map(|paths| data::inspect(runner, paths)),
+        );
+        let (service, early, locked_by_us, servers) = tokio::join!(
+            self.load_with(control),
+            early,
             runner.is_database_locked_by_us(),
-            self.etcd_process(&service),
-            async { Ok(self.etcd_version(&service).await) },
-        )?;
+            running_servers(control.machine())
+        );
+        let (service, locked_by_us) = (service?, locked_by_us?);
+        let running_etcd = own_process(&service, servers.map_err(NodeError::from_machine)?);
+        let inspect = async {
+            match early.filter(|_| known_paths == Some(&service.paths)) {
+                Some(inspection) => inspection,
+                None => data::inspect(runner, &service.paths).await,
+            }
+        };
+        let (inspection, etcd_version) = tokio::join!(inspect, self.etcd_version(&service));
+        let inspection = inspection?;
         let unit_process = service.unit.to_process_observation(/* seen_on */ "");
         let now = Timestamp::now();
         // RKE2 runs etcd in a pod, which can outlive the unit, or crash while the unit stays active.
@@ -71,7 +97,8 @@ impl ServiceManager {
             view.exit_log_line = self.exit_log_line().await;
         }
 
-        self.check_unit(&service, running_etcd, &mut view).await;
+        self.check_unit(control.machine(), &service, running_etcd, &mut view)
+            .await;
         match &service.program {
             Program::Etcd(_) => view.forbidden_flags = flags_to_remove(&service.config),
             Program::Rancher(server) => self.inspect_rancher(&service, server, &mut view).await?,
@@ -81,6 +108,7 @@ impl ServiceManager {
 
     async fn check_unit(
         &self,
+        machine: &dyn machine::Machine,
         service: &Service,
         etcd: Option<RunningServer>,
         view: &mut NodeView,
@@ -98,7 +126,7 @@ impl ServiceManager {
         }
         // An unfinished operation may have written a drop-in without a reload.
         if view.lock.is_none() {
-            problems.extend(service.unit.unloaded_change(self.control.machine()).await);
+            problems.extend(service.unit.unloaded_change(machine).await);
         }
         view.obstacles
             .extend(problems.iter().map(|problem| self.unit_obstacle(problem)));
@@ -156,14 +184,7 @@ impl ServiceManager {
         let servers = running_servers(self.control.machine())
             .await
             .map_err(NodeError::from_machine)?;
-        Ok(servers.into_iter().find(|process| match &service.program {
-            Program::Etcd(_) => {
-                process.unit.as_deref() == service.unit.name().strip_suffix(".service")
-            }
-            Program::Rancher(server) => {
-                process.config.config_file == Some(server.data_path("server/db/etcd/config"))
-            }
-        }))
+        Ok(own_process(service, servers))
     }
 
     async fn etcd_version(&self, service: &Service) -> Option<Version> {
@@ -206,4 +227,13 @@ impl ServiceManager {
             recreate: Some(recreate),
         }
     }
+}
+
+fn own_process(service: &Service, servers: Vec<RunningServer>) -> Option<RunningServer> {
+    servers.into_iter().find(|process| match &service.program {
+        Program::Etcd(_) => process.unit.as_deref() == service.unit.name().strip_suffix(".service"),
+        Program::Rancher(server) => {
+            process.config.config_file == Some(server.data_path("server/db/etcd/config"))
+        }
+    })
 }

@@ -96,6 +96,10 @@ impl HelperRunner for MachineRunner {
         &self.description
     }
 
+    fn is_concurrent(&self) -> bool {
+        true
+    }
+
     async fn real_path(&self, folder: &str) -> Result<String, NodeError> {
         // If the directory is missing, the helper reports that later.
         let real = self.with_deadline(async { Ok(self.machine.real_path(folder).await) });

@@ -39,6 +39,11 @@ pub trait HelperRunner {
         Ok(reports_absent(&self.run(&["stat", path], None).await?))
     }
 
+    /// Whether a second request can run at the same time without starting another container.
+    fn is_concurrent(&self) -> bool {
+        false
+    }
+
     /// The helper's image, if it can differ from the member's.
     fn image(&self) -> Option<&str> {
         None

@@ -100,7 +100,9 @@ impl TargetState {
         observation: Observation,
         mut target: Target,
     ) -> Result<Self, ShownError> {
-        let view = node.observe().await?;
+        // The first read of the lock opens the connection that the later ones use.
+        let (view, _) = tokio::join!(node.observe(), cluster.lock_holder(&observation));
+        let view = view?;
         target::fill_from_config(&mut target, &view.settings);
         Ok(Self::new(cluster, observation, target, view).await)
     }

@@ -5,7 +5,7 @@
 
 use base::error::ShownError;
 use etcd_files::{DatabaseSummary, MemberSummary, WalHistory};
-use machine::HELPER_INPUT;
+
 use serde::de::DeserializeOwned;
 
 use super::files::Listing;
@@ -46,36 +46,9 @@ impl Workspace {
     }
 
     async fn inspect<T: DeserializeOwned>(&self, arguments: &[&str]) -> InspectorResult<T> {
-        let result = self.run_inspector(arguments).await;
+        let result = with_io_timeout(async { Ok(self.machine.inspect(arguments).await) }).await;
         let connection = self.machine.check_connection();
         connection.map_err(|error| self.error("check the files", error))?;
-        Ok(result.and_then(|json| serde_json::from_slice(&json).map_err(|e| e.to_string())))
-    }
-
-    /// Returns the inspector for the node's architecture. The architecture is read from the ELF header of a
-    /// program that runs on the node.
-    #[cfg(feature = "inspector")]
-    async fn inspector_binary(&self) -> Option<Vec<u8>> {
-        let header = (self.machine).read_range("/proc/self/exe", 0, inspector::ELF_HEADER_BYTES);
-        inspector::binary_for_elf_header(&with_io_timeout(header).await.ok()?)
-    }
-
-    #[cfg(not(feature = "inspector"))]
-    async fn inspector_binary(&self) -> Option<Vec<u8>> {
-        None
-    }
-
-    async fn run_inspector(&self, arguments: &[&str]) -> Result<Vec<u8>, String> {
-        let binary = (self.inspector_binary().await)
-            .ok_or("this build has no inspector for the node's architecture")?;
-        // `HELPER_INPUT` makes the node helper execute the bytes that it is sent, which are `binary`.
-        let command = [&["exec", HELPER_INPUT], arguments].concat();
-        let output = with_io_timeout(self.machine.run_helper(&command, &binary)).await;
-        let output = output.map_err(|error| error.to_string())?;
-        match String::from_utf8_lossy(&output.stderr).lines().last() {
-            _ if output.code == Some(0) => Ok(output.stdout),
-            Some(line) => Err(line.to_owned()),
-            None => Err("the inspector could not run, or was killed".to_owned()),
-        }
+        Ok(result.unwrap_or_else(|error| Err(error.to_string())))
     }
 }

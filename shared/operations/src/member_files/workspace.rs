@@ -81,14 +81,15 @@ impl Workspace {
         let names = self
             .read_if_exists(directory, self.machine.list(directory))
             .await?;
-        let mut files = Vec::new();
-        for name in names.unwrap_or_default() {
+        let reads = names.into_iter().flatten().map(async |name| {
             let metadata = self.metadata(&format!("{directory}/{name}")).await?;
-            if let Some(metadata) = metadata.filter(Metadata::is_file) {
-                files.push((name, metadata));
-            }
-        }
-        Ok(files)
+            Ok::<_, ShownError>(metadata.filter(Metadata::is_file).map(|it| (name, it)))
+        });
+        Ok(futures_util::future::try_join_all(reads)
+            .await?
+            .into_iter()
+            .flatten()
+            .collect())
     }
 
     /// Returns the latest modification time of the write-ahead log's segments.
@@ -128,6 +129,17 @@ impl Workspace {
         to: &Path,
         progress: &ProgressBar,
     ) -> Result<io::Result<()>, ShownError> {
+        // After a failure, the plain transfer shows which side is at fault.
+        if let Some(remote) = self
+            .machine
+            .remote()
+            .filter(|it| it.round_trip() >= machine::SLOW_ROUND_TRIP && size > 1 << 20)
+            && download_compressed(remote, from, size, to, progress)
+                .await
+                .is_ok()
+        {
+            return Ok(Ok(()));
+        }
         let file = private_file()
             .write(true)
             .create(true)
@@ -231,4 +243,25 @@ impl Workspace {
 
 pub(crate) async fn with_io_timeout<T>(call: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     tokio::time::timeout(TIMEOUT, call).await?
+}
+
+async fn download_compressed(
+    remote: &machine::RemoteMachine,
+    from: &str,
+    size: u64,
+    to: &Path,
+    progress: &ProgressBar,
+) -> io::Result<()> {
+    let mut download = with_io_timeout(remote.download(&["send", from])).await?;
+    let mut file = private_file()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .open(to)?;
+    progress.inc_length(size);
+    while let Some(part) = with_io_timeout(download.next_part()).await? {
+        file.write_all(&part)?;
+        progress.inc(part.len() as u64);
+    }
+    Ok(())
 }

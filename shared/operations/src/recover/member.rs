@@ -211,7 +211,8 @@ impl Member {
             self.refusal = Some(Refusal::new(
                 RefusalId::CannotRecoverHere,
                 format!("{} keeps its data inside the container", view.place),
-                "copy the data out with `docker cp` and re-create the container with that directory mounted",
+                "If it was only stopped, and nobody changed its files, start it with `docker start`. Otherwise copy the data out \
+ with `docker cp`, and re-create the container with that directory mounted",
             ));
         } else {
             let container = manager.helper_container().await?;

@@ -383,7 +383,7 @@ fn update_run(run: &mut Run, state: &TargetState) -> Result<Option<MemberDefinit
     let is_nothing_removed = state.id_to_remove().is_some()
         || (run.old_id.is_none() && run.furthest < Some(StepId::SetAside));
     run.snapshot
-        .take_if(|path| is_nothing_removed || !path.is_file());
+        .take_if(|path| is_nothing_removed || !(path.is_file() || path.starts_with("ssh:")));
     // Use the local definition only if the step `Save` has finished, which sets `restart_policy`. An
     // unfinished `Save` must run again, because it may still have to write the record on the node.
     if run.restart_policy.is_some()

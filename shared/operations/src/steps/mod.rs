@@ -2,6 +2,7 @@
 
 //! The steps that several operations share, and what those steps need from an operation.
 
+mod node_snapshot;
 mod prepare;
 mod retire;
 mod snapshot;

@@ -11,14 +11,17 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use base::shell::quote;
 use cli::system::{create_private_dir, free_bytes, private_file, sync_dir};
+use diagnosis::view::MemberView;
 use engine::journal::Event;
 use engine::{Context, Failure, Step, StepId, StepText, refuse};
 use etcd_api::EtcdClient;
+
 use etcd_files::{DbReport, SnapshotSum, SnapshotVerifier, Verdict, check_streamed};
 use planner::{Refusal, RefusalId};
 use tokio::sync::mpsc;
 
 use super::ClusterOperation;
+use super::node_snapshot::{NodeEtcdctl, size_to_compress};
 
 /// How long a member may take to send the next part of the stream.
 const PART_DEADLINE: Duration = Duration::from_secs(120);
@@ -35,9 +38,54 @@ pub struct Snapshot {
 }
 
 impl Snapshot {
+    fn name(&self, context: &Context) -> String {
+        format!("etcd-{}-{}.db", context.run().cluster, self.stamp)
+    }
+
     fn path(&self, context: &Context) -> PathBuf {
-        let name = format!("etcd-{}-{}.db", context.run().cluster, self.stamp);
-        context.options.snapshot_dir().join(name)
+        context.options.snapshot_dir().join(self.name(context))
+    }
+
+    async fn save_on_node(
+        &self,
+        context: &Context,
+        source: &MemberView<'_>,
+        directory: &str,
+    ) -> Result<(), Failure> {
+        let (from, path) = (
+            source.label().to_owned(),
+            format!("{}/{}", directory.trim_end_matches('/'), self.name(context)),
+        );
+        let refusal = |reason| {
+            Failure::Refused(vec![Refusal::new(
+                RefusalId::SnapshotFailed,
+                format!("cannot keep a snapshot of \"{from}\" on its node: {reason}"),
+                "Correct that, or omit `--snapshot-on-node` to download the snapshot.",
+            )])
+        };
+        let etcdctl = NodeEtcdctl::find(context, source.endpoint())
+            .await
+            .map_err(refusal)?;
+        let _progress = context.progress("saving the snapshot on the node", None);
+        let mut save = std::pin::pin!(etcdctl.save(directory, &path, source.database_bytes()));
+        let (bytes, sha256) = loop {
+            match tokio::time::timeout(Duration::from_secs(1), &mut save).await {
+                Ok(saved) => break saved.map_err(refusal)?,
+                Err(_) => context.check_stop()?,
+            }
+        };
+        let place = if etcdctl.machine.is_local() {
+            ""
+        } else {
+            etcdctl.machine.name()
+        };
+        Ok(context.write_event(Event::Snapshot {
+            path: format!("{place}{path}"),
+            sha256,
+            bytes,
+            from,
+            check_ms: 0,
+        })?)
     }
 }
 
@@ -60,12 +108,31 @@ impl<O: ClusterOperation> Step<O> for Snapshot {
         let Some(source) = candidate.most_advanced() else {
             return StepText::default();
         };
-        let effect = format!(
+        let context = operation.context();
+        if let Some(directory) = &context.options.choices.snapshot_on_node {
+            return StepText {
+                effect: format!(
+                    "Save a snapshot of {} in {directory:?} on its node, and verify its checksum and every page there.",
+                    source.label()
+                ),
+                commands: Vec::new(),
+            };
+        }
+        let mut effect = format!(
             "Save a snapshot of {} to \"{}\" (about {} MB), and verify its checksum and every page.",
             source.label(),
             path.display(),
             (source.database_bytes() / MB).max(1)
         );
+        if let Some(rate) = context.cluster.settings().nodes.download_rate() {
+            let time = indicatif::HumanDuration(Duration::from_secs(
+                (source.database_bytes() as f64 / rate) as u64,
+            ));
+            effect += &format!(
+                " At {:.1} MB/s, the download takes up to {time}, and less if it can be compressed. To avoid it, add `--snapshot-on-node DIRECTORY`.",
+                rate / MB as f64
+            );
+        }
         let commands = candidate.view.commands().snapshot(Some(source.id()), &path);
         StepText::new(effect, commands)
     }
@@ -74,6 +141,10 @@ impl<O: ClusterOperation> Step<O> for Snapshot {
         let (context, candidate) = (operation.context(), operation.candidate());
         let source = candidate.most_advanced();
         let source = source.ok_or_else(|| context.no_survivor_error())?;
+        if let Some(directory) = &context.options.choices.snapshot_on_node {
+            operation.before_snapshot().await?;
+            return self.save_on_node(context, source, directory).await;
+        }
         let (path, directory) = (self.path(context), context.options.snapshot_dir());
         create_private_dir(&directory).map_err(|error| unwritable_refusal(&directory, &error))?;
         // The name depends only on the run, so a resumed run removes the file that a killed process left.
@@ -82,6 +153,7 @@ impl<O: ClusterOperation> Step<O> for Snapshot {
         check_space(&directory, source.database_bytes())?;
         operation.before_snapshot().await?;
         let from = source.label().to_owned();
+
         let client = context.cluster.client(source.endpoint()).await;
         let client = client.map_err(|error| transfer_refusal(&from, &error.into()))?;
         let saved = save_snapshot(context, &client, &from, &partial, &path).await?;
@@ -145,7 +217,45 @@ async fn download(
     client: &EtcdClient,
     to: &Path,
 ) -> Result<SnapshotSum, Failure> {
+    if let Some(size) = size_to_compress(context, client).await {
+        let compressed = async {
+            let etcdctl = NodeEtcdctl::find(context, &client.endpoint().to_string())
+                .await
+                .map_err(Failure::failed)?;
+            let (mut stream, mut remaining) =
+                (etcdctl.download().await.map_err(Failure::failed)?, size);
+            receive(context, to, async || {
+                let part = crate::member_files::workspace::with_io_timeout(stream.next_part())
+                    .await
+                    .map_err(|error| Failure::failed(error.to_string()))?;
+                remaining = remaining.saturating_sub(part.as_ref().map_or(0, Vec::len) as u64);
+                Ok(part.map(|bytes| (bytes, remaining)))
+            })
+            .await
+        };
+        let reason = match compressed.await {
+            Ok(sum) if !sum.trailer.matches() => {
+                "the stream from etcdctl was incomplete".to_owned()
+            }
+            Err(Failure::Failed(error)) => error.message().to_owned(),
+            result => return result,
+        };
+        context.check_stop()?;
+        context.note(&format!(
+            "The snapshot is downloaded without compression: {reason}."
+        ));
+    }
+
     let mut stream = client.with_timeout(PART_DEADLINE).snapshot().await?;
+    receive(context, to, async || Ok(stream.next().await?)).await
+}
+
+/// `next` returns a part, and the number of bytes after it.
+async fn receive(
+    context: &Context,
+    to: &Path,
+    mut next: impl AsyncFnMut() -> Result<Option<(Vec<u8>, u64)>, Failure>,
+) -> Result<SnapshotSum, Failure> {
     let file = private_file()
         .write(true)
         .create(true)
@@ -165,13 +275,15 @@ async fn download(
         file.sync_all().map(|()| verifier)
     });
     let transfer = async move {
-        while let Some((bytes, remaining)) = stream.next().await? {
+        while let Some((bytes, remaining)) = next().await? {
             context.check_stop()?;
             progress.set_length(progress.position() + bytes.len() as u64 + remaining);
             progress.inc(bytes.len() as u64);
             // The writer ends early only with an error, which is reported below.
-            if parts.send(bytes).await.is_err() {
-                break;
+            for part in bytes.chunks(32 << 10) {
+                if parts.send(part.to_vec()).await.is_err() {
+                    return Ok(progress);
+                }
             }
         }
         Ok::<_, Failure>(progress) // Keeps the bar visible until the writer has finished.

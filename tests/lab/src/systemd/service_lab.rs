@@ -191,6 +191,25 @@ impl ServiceLab {
         self.ctl.on([self.node(index)])
     }
 
+    /// Writes ConfigMap keys of 20 kB in one namespace, which gzip reduces to a fifth.
+    pub fn fill(&self, megabytes: std::ops::Range<u64>) -> Result<()> {
+        for megabyte in megabytes {
+            let mut random = fastrand::Rng::with_seed(megabyte);
+            let puts = (0..50).map(|key| {
+                let text = String::from_iter((0..5000).map(|_| random.alphanumeric()));
+                format!(
+                    "put /registry/configmaps/filler/item-{megabyte}x{key} {}\n",
+                    text.repeat(4)
+                )
+            });
+            self.etcdctl(0)
+                .arg("txn")
+                .input(format!("\n{}\n\n", String::from_iter(puts)))
+                .ok()?;
+        }
+        Ok(())
+    }
+
     /// The member list that a node reports.
     pub fn member_list(&self, index: usize) -> Result<Vec<Member>> {
         self.ctl.members(self.node(index))

@@ -96,6 +96,10 @@ impl ContainerRoutes {
         })
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        lock(&self.0).is_empty()
+    }
+
     pub(crate) fn has_host(&self, host: &str) -> bool {
         lock(&self.0)
             .iter()
@@ -158,7 +162,7 @@ impl StreamFactory for RoutedStreams {
 
     fn overhead(&self) -> Duration {
         self.other.overhead()
-            + if lock(&self.routes.0).is_empty() {
+            + if self.routes.is_empty() {
                 Duration::ZERO
             } else {
                 START_OVERHEAD

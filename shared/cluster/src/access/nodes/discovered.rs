@@ -9,7 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use base::error::ShownError;
 use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory};
-use machine::{Machine, Socket};
+use machine::{Machine, SLOW_ROUND_TRIP, Socket};
 use model::MetricSample;
 
 use super::Installation;
@@ -107,6 +107,59 @@ impl DiscoveredNodes {
         .with_hint("check your network connection to the nodes"))
     }
 
+    fn machines(&self) -> Vec<Arc<dyn Machine>> {
+        lock(&self.nodes)
+            .iter()
+            .filter_map(DiscoveredNode::connected_machine)
+            .collect()
+    }
+
+    /// Completes if no node answers for `limit`. A timeout during that time says nothing about a member.
+    pub(crate) async fn wait_for_stall(&self, limit: Duration) {
+        let machines = self.machines();
+        let remotes = Vec::from_iter(machines.iter().filter_map(|it| it.remote()));
+        while let Some(first) = remotes.first() {
+            tokio::time::sleep(limit / 4).await;
+            let any_answer =
+                futures_util::future::select_all(remotes.iter().map(|it| Box::pin(it.ping())));
+            if tokio::time::timeout(limit + first.round_trip(), any_answer)
+                .await
+                .is_err()
+            {
+                return;
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// Measures a slow link if the database is so large that a plan should estimate its download.
+    pub async fn measure_download_rate(&self, observation: &model::Observation) {
+        let is_large = observation
+            .members
+            .iter()
+            .filter_map(|it| it.status.value())
+            .any(|it| it.db_size_bytes > 50_000_000);
+        if is_large
+            && let Some(remote) = self.machines().first().and_then(|it| it.remote())
+            && remote.round_trip() >= SLOW_ROUND_TRIP
+        {
+            let _ =
+                tokio::time::timeout(Duration::from_secs(10), remote.measure_download_rate()).await;
+        }
+    }
+
+    /// The bytes per second, if they were measured.
+    pub fn download_rate(&self) -> Option<f64> {
+        self.machines()
+            .iter()
+            .find_map(|it| it.remote()?.download_rate())
+    }
+
+    /// Whether a program on a node reaches the members at their URLs.
+    pub fn has_plain_routes(&self) -> bool {
+        self.containers.is_empty()
+    }
+
     pub(crate) fn set(&self, nodes: Vec<DiscoveredNode>) {
         *lock(&self.nodes) = nodes;
     }
@@ -161,7 +214,15 @@ impl StreamFactory for DiscoveredNodes {
 
     /// The time to set up a tunnel through a node, which is added to the dial timeout.
     fn overhead(&self) -> Duration {
+        let round_trips = self
+            .machines()
+            .into_iter()
+            .filter_map(|it| Some(it.remote()?.round_trip()));
         Duration::from_millis(500)
+            + 3 * round_trips
+                .max()
+                .filter(|it| *it >= SLOW_ROUND_TRIP)
+                .unwrap_or_default()
     }
 }
 

@@ -24,7 +24,7 @@ pub struct Installation {
     /// The manifests that were found elsewhere, if the kubelet has none. `file` is then the first of them.
     pub moved_manifests: Vec<MovedManifest>,
     /// The paths of the CA, certificate and key for a client, if it uses TLS.
-    pub(crate) certificates: Option<[String; 3]>,
+    pub certificates: Option<[String; 3]>,
 }
 
 impl Installation {

@@ -15,7 +15,7 @@ use crate::access::source::docker;
 impl Opener {
     /// Uses the endpoints that the user gave as the `seeds`, which are the ones to probe first.
     pub(super) async fn open_endpoints(mut self) -> Result<Access, ShownError> {
-        let seeds = endpoints::seeds(&self.settings)?;
+        let mut seeds = endpoints::seeds(&self.settings)?;
         if seeds.is_empty() {
             return Err(
                 ShownError::usage("`--via endpoints` needs endpoints").with_hint(
@@ -39,11 +39,17 @@ impl Opener {
         drop(config_sender);
         // The members on a single engine may be in a private network, and the engine then provides the routes.
         if self.settings.docker_hosts.len() <= 1 {
-            let _ = tokio::time::timeout(
+            let first = tokio::time::timeout(
                 self.settings.dial_timeout * super::opener::LOGIN_TIMEOUT_FACTOR,
                 configs.recv(),
             )
             .await;
+            // The member that the user named may be down.
+            if let Ok(Some(container)) = first
+                && !self.settings.nodes.has_plain_routes()
+            {
+                seeds.extend(container.endpoints);
+            }
         }
         Ok(Access {
             processes: processes.unwrap_or_else(|| receiver_with([])),

@@ -98,6 +98,7 @@ impl Opener {
         let given_tls = self.given_tls.clone();
         let discovery = SshDiscovery {
             settings: &settings,
+            reads: machine::ReadPlan::default(),
             tls: &given_tls,
             options: self.discovery_options(/* seeds */ &[]),
             connect_timeout: settings.dial_timeout * LOGIN_TIMEOUT_FACTOR,
@@ -110,6 +111,16 @@ impl Opener {
             Err(error) if settings.ssh.iter().any(|ssh| !ssh.is_pattern()) => {
                 self.notes.push(error.message().to_owned());
                 KnownNodes::default()
+            }
+            // Without Kubernetes, a pattern stands for the hosts of the user's endpoints.
+            Err(_) if uses_endpoints(&settings, Via::Ssh) => {
+                let hosts = std::collections::BTreeSet::from_iter(
+                    endpoints::seeds(&settings)?.into_iter().map(|it| it.host),
+                );
+                KnownNodes {
+                    nodes: hosts.into_iter().map(|host| (host.clone(), host)).collect(),
+                    ..KnownNodes::default()
+                }
             }
             known => known?,
         };

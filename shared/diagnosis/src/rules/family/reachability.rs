@@ -73,7 +73,7 @@ const NAME_UNRESOLVED: Rule = Rule {
     condition: "the host name of its client URL does not resolve",
     authority: "DNS",
     meaning: "This machine cannot resolve the name. The other members may be able to.",
-    remedy: "Fix DNS or run the check where the name resolves.",
+    remedy: "If only the nodes or a Docker network resolve it, add `--ssh` or `--docker-host`. Otherwise fix DNS.",
     reference: "https://etcd.io/docs/latest/op-guide/clustering/",
 };
 pub(crate) const NO_QUORUM_READ: Rule = Rule {
@@ -180,6 +180,14 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
             .with_title("the member is probably waiting for a quorum")
             .with_evidence(member.endpoint(), &error.message)
             .with_remedy("Keep this member and its data as they are, and restore the quorum.");
+        return Some(finding);
+    }
+    if error.kind == ProbeErrorKind::Dns
+        && member.observed.process.is_none()
+        && let Some(site) = view.observation.site()
+    {
+        let finding = NAME_UNRESOLVED.finding(member.subject(), format!("no container in {site} has its name")).with_title("the member's container was not found").with_evidence(member.endpoint(), &error.message)
+        .with_remedy("Create the container again without starting it. The next check then says whether to start or replace the member.");
         return Some(finding);
     }
     let (rule, cause) = rule_and_cause(member, error.kind)?;

@@ -19,6 +19,7 @@ pub(super) fn with_files(change: Change) -> Observation {
         cluster: observation.cluster_id.unwrap(),
     };
     let mut raft = StoredRaftState {
+        confirmed_by: None,
         members: Vec::new(),
         log: LogContent::Used,
         commit_index: status(1).raft_index,

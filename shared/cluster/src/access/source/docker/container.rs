@@ -241,7 +241,7 @@ pub fn process_from_inspect(inspect: &Value, seen_on: &str) -> ProcessObservatio
         setup: ProcessSetup {
             limits: limits(inspect),
             compose_project: text(&inspect["Config"]["Labels"]["com.docker.compose.project"]),
-            compose_duplicates: Vec::new(),
+            ..ProcessSetup::default()
         },
         host: None,
     }

@@ -248,6 +248,9 @@ async fn find_containers(
         let mut why = format!("{host} has no etcd container");
         if !others.is_empty() {
             why += &format!(" except for another etcd cluster ({})", others.join(", "));
+            if options.skips_private_containers {
+                return Err(ShownError::unknown(format!("{host} also has etcd containers that were not checked ({}); to check one, add `--endpoints CONTAINER:PORT`", others.join(", "))).with_id(super::OTHER_CLUSTER));
+            }
         }
         return Err(ShownError::unknown(why));
     }
@@ -304,9 +307,11 @@ async fn observe_container(
     processes: &mpsc::UnboundedSender<SourceResult<ProcessObservation>>,
 ) {
     let host = target.engine.host();
+    let private_scope = container.private_scope();
     let (endpoints, inspect) = (container.endpoints(), container.inspect);
     let mut process = process_from_inspect(&inspect, host);
     process.node.clone_from(&target.node);
+    process.setup.private_scope = private_scope;
     let id = process.id.clone().unwrap_or_default();
     (process.config, process.setup.compose_duplicates) =
         (container.config, container.compose_duplicates);

@@ -9,4 +9,4 @@ mod selection;
 pub use engines::{
     ContainerConfig, DiscoveryOptions, EngineTarget, collect_endpoints, spawn, targets,
 };
-pub use selection::SEVERAL_CLUSTERS;
+pub use selection::{OTHER_CLUSTER, SEVERAL_CLUSTERS};

@@ -18,6 +18,9 @@ use crate::access::nodes::ContainerAddresses;
 /// The id of the error that asks the user to choose.
 pub const SEVERAL_CLUSTERS: &str = "several-clusters";
 
+/// The id of the note about containers beside the machine's own etcd.
+pub const OTHER_CLUSTER: &str = "other-cluster";
+
 /// Where a container's URLs are valid.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Scope {
@@ -102,6 +105,14 @@ impl EtcdContainer {
                 Scope::HostLoopback
             }
             None => Scope::Everywhere,
+        }
+    }
+
+    pub fn private_scope(&self) -> Option<String> {
+        match self.scope() {
+            Scope::Network(name) => Some(format!("network {name}")),
+            Scope::Container(name) => Some(format!("container {name}")),
+            Scope::Everywhere | Scope::HostLoopback => None,
         }
     }
 
@@ -245,10 +256,8 @@ pub(super) fn select_scope(
         scopes_of(&|it| is_named(it, ContainerAddresses::publishes) && it.is_alive()),
         scopes_of(&|it| it.scope() == Scope::Everywhere),
         scopes_of(&|it| is_named(it, ContainerAddresses::publishes)),
-        // The user's loopback endpoint must not be taken for that of an unrelated container.
-        scopes_of(&|it| {
-            !skips_private && (named.is_empty() || !matches!(it.scope(), Scope::Container(_)))
-        }),
+        // An endpoint that matches no container belongs to another cluster, whose ids may be the same.
+        scopes_of(&|it| !skips_private && (named.is_empty() || it.scope() == Scope::HostLoopback)),
     ];
     let scopes = by_precedence
         .into_iter()
@@ -315,6 +324,7 @@ mod tests {
         };
         assert!(select(&[]).unwrap_err().hints()[0].contains("--endpoints http://a-etcd1-1:2379"));
         assert!(select(&["etcd1"]).is_err());
+        assert!(select(&["elsewhere:3"]).unwrap().is_empty());
         assert_eq!(select(&["a-etcd1-1"]).unwrap(), ["a-etcd1-1"]);
         assert_eq!(select(&["localhost:1"]).unwrap(), ["a-etcd1-1"]);
     }

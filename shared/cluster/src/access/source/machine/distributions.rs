@@ -71,6 +71,31 @@ pub async fn find_installation(
     }
 }
 
+/// Starts the reads that [`find_installation`] makes last, for a machine that remembers their results.
+pub async fn read_ahead(machine: &dyn Machine) {
+    let service = async {
+        let units = EtcdService::candidates(machine).await;
+        join_all(units.iter().map(async |unit| {
+            let name = [unit.name()];
+            let _ = tokio::join!(
+                EtcdService::load(machine, unit),
+                Unit::list(machine, &name),
+                unit.unloaded_change(machine)
+            );
+        }))
+        .await;
+    };
+    let _ = tokio::join!(
+        service,
+        from_running_process(machine, InstallationSearch::Processes),
+        machine.read_text("/etc/default/etcd"),
+        machine.read_text("/etc/etcd/etcd.conf"),
+        machine.exists("/var/run/docker.sock"),
+        machine.read_text(super::host::API_SERVER_MANIFEST),
+        super::logs::pod_logs(machine)
+    );
+}
+
 /// Adds the systemd unit to an installation that was found, or finds an installation from its unit.
 async fn with_systemd_unit(
     machine: &dyn Machine,
@@ -135,17 +160,16 @@ async fn with_systemd_unit(
 
 /// Reads kubeadm's manifest, or the copy that a replacement keeps while the member is stopped.
 async fn detect_kubeadm(machine: &dyn Machine) -> Option<Installation> {
-    for file in [
+    let files = [
         model::ACTIVE_MANIFEST,
         "/etc/kubernetes/kubectl-etcd/etcd.yaml.new",
         model::STOPPED_MANIFEST,
-    ] {
-        let text = machine.read_text(file).await;
-        if let Some(config) = text.ok().as_deref().and_then(etcd_config) {
-            return Some(kubeadm_installation(file, config));
-        }
-    }
-    None
+    ];
+    let texts = join_all(files.map(|file| machine.read_text(file))).await;
+    files
+        .into_iter()
+        .zip(texts)
+        .find_map(|(file, text)| Some(kubeadm_installation(file, etcd_config(&text.ok()?)?)))
 }
 
 pub(super) fn kubeadm_installation(file: &str, config: EtcdConfig) -> Installation {
@@ -173,7 +197,15 @@ async fn detect_rancher(
 ) -> Option<Installation> {
     let defaults = RancherServer::with_defaults(distribution);
     let config_directory = format!("/etc/rancher/{}", defaults.program());
-    let mut units = match machine.exists(&config_directory).await {
+    let default_data = defaults.data_path("server");
+    let (has_config, has_data) = tokio::join!(
+        machine.exists(&config_directory),
+        machine.exists(&default_data)
+    );
+    if !has_config && !has_data {
+        return None;
+    }
+    let mut units = match has_config {
         true => Unit::list(machine, unit_patterns).await.unwrap_or_default(),
         false => Vec::new(),
     };
@@ -304,6 +336,12 @@ async fn from_running_process(
     let mut servers = running_servers(machine).await.ok()?;
     let is_service = |server: &RunningServer| server.unit.iter().any(|unit| unit.contains("etcd"));
     servers.retain(|server| search == InstallationSearch::Processes || is_service(server));
+    // The engine describes its own containers, which must not hide the machine's etcd.
+    if servers.iter().any(RunningServer::is_private_container)
+        && machine.exists("/var/run/docker.sock").await
+    {
+        servers.retain(|server| !server.is_private_container());
+    }
     let configs: Vec<&EtcdConfig> = servers.iter().map(|server| &server.config).collect();
     let index = first_in_main_cluster(&configs)?;
     let server = servers.swap_remove(index);

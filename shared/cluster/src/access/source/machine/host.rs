@@ -16,7 +16,7 @@ use rustls::pki_types::pem::PemObject as _;
 
 use crate::access::nodes::Installation;
 
-const API_SERVER_MANIFEST: &str = "/etc/kubernetes/manifests/kube-apiserver.yaml";
+pub(super) const API_SERVER_MANIFEST: &str = "/etc/kubernetes/manifests/kube-apiserver.yaml";
 
 /// The files in which kubeadm writes a control-plane node's address.
 const KUBEADM_FILES: &[&str] = &[

@@ -116,7 +116,10 @@ pub(super) async fn journal_tail(machine: &dyn Machine, unit: &str) -> Option<Lo
         "--unit",
         unit,
     ];
-    let output = tokio::time::timeout(JOURNAL_TIMEOUT, machine.run(&command));
+    let output = tokio::time::timeout(
+        JOURNAL_TIMEOUT + machine.link_allowance(),
+        machine.run(&command),
+    );
     let output = output.await.ok()?.ok()?;
     let text = String::from_utf8_lossy(&output.stdout);
     (output.code == Some(0) && !text.is_empty()).then(|| LogTail {

@@ -19,7 +19,7 @@ mod survey;
 #[cfg(target_os = "linux")]
 mod tests;
 
-pub use distributions::{InstallationSearch, find_installation};
+pub use distributions::{InstallationSearch, find_installation, read_ahead};
 pub use process::{RunningServer, running_servers};
 pub use raft_state::{leader_has_entry, log_has_entry};
 pub use storage::{attach_open_storage, attach_storage, read_storage};

@@ -52,6 +52,8 @@ async fn check_process(machine: &dyn Machine, pid: u32) -> Option<Displaced> {
     }
     // Check twice, because a database looks displaced for a moment while etcd installs a snapshot.
     tokio::time::sleep(SNAPSHOT_INSTALL_TIME).await;
+    // A `ReadPlan` would give the first results again.
+    let machine: &dyn Machine = machine.remote().map_or(machine, |it| it);
     let maps = machine.read_text(&maps_file).await.ok()?;
     let is_still_displaced = mapped_database(&maps) == Some(path.as_str())
         && (path.ends_with(DELETED) || was_renamed(machine, pid, &config, &path).await?);

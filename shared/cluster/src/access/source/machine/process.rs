@@ -92,3 +92,25 @@ pub(super) fn unit_from_cgroups(cgroups: &str) -> Option<String> {
     let mut names = cgroups.lines().filter_map(|line| line.rsplit('/').next());
     names.find_map(|name| Some(name.strip_suffix(".service")?.to_owned()))
 }
+
+impl RunningServer {
+    pub(super) fn is_in_container(&self) -> bool {
+        self.cgroups
+            .split(|c: char| !c.is_ascii_hexdigit())
+            .any(|word| word.len() == 64)
+    }
+
+    /// Whether it runs in a container, with a peer URL that is only valid there or in its network.
+    pub(super) fn is_private_container(&self) -> bool {
+        self.is_in_container()
+            && !self.cgroups.contains("kubepods")
+            && has_private_peers(&self.config)
+    }
+}
+
+fn has_private_peers(config: &EtcdConfig) -> bool {
+    config.has_only_local_peers()
+        || model::url::hosts(&config.urls("initial-advertise-peer-urls"))
+            .iter()
+            .any(|host| !host.contains(['.', ':']))
+}

@@ -41,6 +41,12 @@ pub async fn processes(
     );
     let mut running = running.unwrap_or_default();
     running.retain(|server| is_same_cluster(&server.config));
+    // Servers with default settings all look alike, so one in a container is not the machine's own.
+    let is_default_on_host = installation.config.has_only_local_peers()
+        && installation.distribution.is_none()
+        && (installation.unit.is_some() || running.iter().any(|it| !it.is_in_container()));
+    running
+        .retain(|server| !is_default_on_host || server.unit.is_some() || !server.is_in_container());
 
     let mut reads = Vec::new();
     for id in container_ids.as_deref().unwrap_or_default() {
@@ -48,7 +54,7 @@ pub async fn processes(
     }
     let mut containers: Vec<_> = join_all(reads).await.into_iter().flatten().collect();
     containers.retain(|container| is_same_cluster(&container.config));
-    if !containers.is_empty() {
+    if !containers.is_empty() && !is_default_on_host {
         return containers;
     }
 

@@ -27,13 +27,18 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
     };
     let segment = format!("{wal_dir}/{name}");
     let database = format!("{}/member/snap/db", storage.data_dir);
-    let segment_bytes = machine.metadata(&segment).await.ok()?.size_bytes;
-    let read_segment = |offset, bytes| read_range(machine, &segment, offset, bytes);
-    let (tail, database) = tokio::join!(
-        WalTail::read(segment_bytes, read_segment),
-        read_database_state(|offset, bytes| read_range(machine, &database, offset, bytes)),
-    );
-    let mut tail = tail?;
+    let (tail, database) = match on_node(machine, &["raft", &segment, &database]).await {
+        Some(states) => states,
+        None => {
+            let segment_bytes = machine.metadata(&segment).await.ok()?.size_bytes;
+            let read_segment = |offset, bytes| read_range(machine, &segment, offset, bytes);
+            tokio::join!(
+                WalTail::read(segment_bytes, read_segment),
+                read_database_state(|offset, bytes| read_range(machine, &database, offset, bytes)),
+            )
+        }
+    };
+    let mut tail: WalTail = tail?;
     // If a forced start was interrupted, its removals are only in the log.
     let mut removed_members = Vec::from_iter(tail.removed_members.iter().copied().map(MemberId));
     let mut members = Vec::new();
@@ -76,6 +81,7 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
         is_database_damaged: database == Some(DatabaseState::Damaged),
         last_committed,
         is_in_leader_log: None,
+        confirmed_by: None,
     })
 }
 
@@ -87,7 +93,12 @@ pub async fn leader_has_entry(
 ) -> Option<bool> {
     let machine = nodes.machine(&leader.seen_on)?;
     let installation = nodes.installation(&leader.seen_on);
-    let wal_dir = super::storage::wal_directory(&machine, installation.as_ref(), leader).await?;
+    // The inspector is uploaded meanwhile.
+    let (wal_dir, _) = tokio::join!(
+        super::storage::wal_directory(&machine, installation.as_ref(), leader),
+        on_node::<()>(machine.as_ref(), &["probe"])
+    );
+    let wal_dir = wal_dir?;
     log_has_entry(machine.as_ref(), &wal_dir, entry).await
 }
 
@@ -98,6 +109,14 @@ pub async fn log_has_entry(machine: &dyn Machine, wal_dir: &str, entry: EntryId)
         parse_segment_name(name).is_some_and(|(_, first_index)| first_index <= entry.index)
     })?;
     let segment = format!("{wal_dir}/{name}");
+    if let Some(found) = on_node(
+        machine,
+        &["find", &segment, &serde_json::to_string(&entry).ok()?],
+    )
+    .await
+    {
+        return found;
+    }
     let segment_bytes = machine.metadata(&segment).await.ok()?.size_bytes;
     let read = |offset, bytes| read_range(machine, &segment, offset, bytes);
     entry.is_in_segment(segment_bytes, read).await
@@ -105,4 +124,13 @@ pub async fn log_has_entry(machine: &dyn Machine, wal_dir: &str, entry: EntryId)
 
 async fn read_range(machine: &dyn Machine, path: &str, offset: u64, bytes: u64) -> Option<Vec<u8>> {
     machine.read_range(path, offset, bytes).await.ok()
+}
+
+/// Asks the inspector on a remote node. Without it, the caller fetches a few blocks of the files.
+pub(super) async fn on_node<T: serde::de::DeserializeOwned>(
+    machine: &dyn Machine,
+    arguments: &[&str],
+) -> Option<T> {
+    machine.remote()?;
+    machine.inspect(arguments).await.ok()
 }

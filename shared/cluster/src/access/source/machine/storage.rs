@@ -104,7 +104,16 @@ pub async fn attach_storage(
     process: &mut ProcessObservation,
     call_timeout: Duration,
 ) {
-    if let Ok(Some(mut facts)) = timeout(call_timeout, read(machine, installation, process)).await {
+    let call_timeout = call_timeout + machine.link_allowance();
+    // The upload of the inspector needs no paths, so it starts at once.
+    let upload = timeout(
+        call_timeout,
+        super::raft_state::on_node::<()>(machine.as_ref(), &["probe"]),
+    );
+    if let (Ok(Some(mut facts)), _) = tokio::join!(
+        timeout(call_timeout, read(machine, installation, process)),
+        upload
+    ) {
         let read = Box::pin(super::raft_state::read(machine.as_ref(), &facts));
         facts.raft = timeout(call_timeout, read).await.unwrap_or_default();
         process.host.get_or_insert_default().storage = Some(facts);
@@ -200,10 +209,15 @@ async fn read_directory(
     let log_dir = &wal_dir
         .clone()
         .unwrap_or_else(|| format!("{data_dir}/member/wal"));
+    let database = format!("{data_dir}/member/snap/db");
+    let (lacks_database, lacks_log, identity) = tokio::join!(
+        is_absent(machine, &database),
+        is_absent(machine, log_dir),
+        read_identity(machine, log_dir)
+    );
     StorageFacts {
-        is_empty: is_absent(machine, &format!("{data_dir}/member/snap/db")).await
-            && is_absent(machine, log_dir).await,
-        identity: read_identity(machine, log_dir).await,
+        is_empty: lacks_database && lacks_log,
+        identity,
         data_dir,
         wal_dir,
         ..StorageFacts::default()
@@ -344,11 +358,14 @@ async fn ownership(
     // These are values of `-maxdepth`. Two levels reach from `member` to `snap/db`.
     let (path_only, two_levels) = ("0", "2");
     let data_dir = [data_dir.to_owned()];
-    let bad_data_dir = find_first(machine, &data_dir, path_only, &user, OWNER_LACKS_ACCESS).await?;
-    let bad_file = find_first(machine, &etcd_dirs, two_levels, &user, OWNER_LACKS_ACCESS).await?;
+    let (bad_data_dir, bad_file, closed_parent) = tokio::join!(
+        find_first(machine, &data_dir, path_only, &user, OWNER_LACKS_ACCESS),
+        find_first(machine, &etcd_dirs, two_levels, &user, OWNER_LACKS_ACCESS),
+        find_first(machine, parents, path_only, &user, OTHERS_CANNOT_ENTER)
+    );
     Some(Ownership {
-        obstacle: bad_data_dir.or(bad_file),
-        closed_parent: find_first(machine, parents, path_only, &user, OTHERS_CANNOT_ENTER).await?,
+        obstacle: bad_data_dir?.or(bad_file?),
+        closed_parent: closed_parent?,
         user,
         trees: etcd_dirs,
     })

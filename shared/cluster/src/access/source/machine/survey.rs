@@ -111,10 +111,15 @@ async fn find_processes(
 ) -> Survey {
     let configured = installation.map_or_else(Vec::new, Installation::endpoints);
     options.ports = configured.iter().map(|endpoint| endpoint.port).collect();
-    // The installation of a process in a container describes that container, and so selects nothing.
-    options.skips_private_containers = installation.is_some_and(|it| {
-        it.distribution.is_some() || it.unit.is_some() && !it.config.has_only_local_peers()
-    });
+    options.skips_private_containers = match installation {
+        Some(it) if it.distribution.is_some() || it.unit.is_some() => true,
+        Some(_) => super::running_servers(machine.as_ref())
+            .await
+            .unwrap_or_default()
+            .iter()
+            .any(|it| !it.is_in_container()),
+        None => false,
+    };
     // Read certificates from the containers only if there is no installation to supply them.
     options.read_certificates &= installation.is_none();
     let (engine, tls, manifest_folder) = tokio::join!(
@@ -165,7 +170,7 @@ async fn find_processes(
         // Docker can be installed on a node whose etcd does not use it.
         let mut kinds = processes.iter().map(|process| &process.kind);
         if kinds.any(|kind| *kind != ProcessKind::DockerContainer) {
-            engine_failure = None;
+            engine_failure.take_if(|it| !matches!(it, SourceResult::Missing { error, .. } if error.id() == Some(docker::OTHER_CLUSTER)));
         }
     }
     // Prefer the endpoints that the processes use to those in the installation's files.

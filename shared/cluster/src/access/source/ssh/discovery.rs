@@ -72,6 +72,7 @@ pub struct SshDiscovery<'a> {
     pub tls: &'a TlsMaterial,
     pub options: DiscoveryOptions,
     pub connect_timeout: Duration,
+    pub reads: machine::ReadPlan,
 }
 
 impl SshDiscovery<'_> {
@@ -211,7 +212,16 @@ impl SshDiscovery<'_> {
         };
         let Ok(machine) = machine else { return visit };
         let limit = self.settings.command_timeout * INSPECTION_TIMEOUT_FACTOR;
-        let failure = match timeout(limit, self.inspect(&machine, node_name, &mut visit)).await {
+        let inspection = self.reads.run(&machine, async |machine| {
+            let ahead = crate::access::source::machine::read_ahead(machine.as_ref())
+                .then(|()| std::future::pending::<()>());
+            futures_util::future::select(
+                Box::pin(self.inspect(machine, node_name, &mut visit)),
+                Box::pin(ahead),
+            )
+            .await;
+        });
+        let failure = match timeout(limit, inspection).await {
             Ok(()) => machine
                 .check_connection()
                 .err()
@@ -243,7 +253,10 @@ impl SshDiscovery<'_> {
             find_installation(machine.as_ref(), InstallationSearch::Processes),
             machine.read_text("/proc/sys/kernel/hostname"),
         );
-        let (options, limit) = (self.options.clone(), self.settings.command_timeout);
+        let (options, limit) = (
+            self.options.clone(),
+            self.settings.command_timeout + machine.link_allowance(),
+        );
         let mut survey = survey(machine, installation.as_ref(), self.tls, options, limit).await;
         for process in &mut survey.processes {
             process.node.clone_from(&node_name);

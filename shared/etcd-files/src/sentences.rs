@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Turns the results of checking a crashed member's files into sentences for a health finding's evidence.
+//! They can contain any character from the files.
 
-use base::terminal::printable;
-use db_report::{DbReport, Fault, FileFault, FilesReport, LostData, Severity, Verdict};
+use crate::{DbReport, Fault, FileFault, FilesReport, LostData, Severity, Verdict};
 
 /// The most faults to list. The `db` command shows all of them.
 const MAX_FAULTS: usize = 2;
@@ -12,7 +12,7 @@ const MAX_RESOURCES: usize = 4;
 const MAX_NAMES: usize = 3;
 
 /// Describes the check of a data directory, as sentences for a finding's evidence.
-pub(super) fn describe_files(report: &FilesReport) -> Vec<String> {
+pub fn describe_files(report: &FilesReport) -> Vec<String> {
     if report.verdict == Verdict::Unknown {
         // The member restarted during the check, so the pages may be from different transactions.
         return Vec::new();
@@ -29,7 +29,7 @@ pub(super) fn describe_files(report: &FilesReport) -> Vec<String> {
 }
 
 /// Describes a database's first faults and its lost objects, or says that it is sound.
-pub(super) fn describe_database(report: &DbReport) -> Vec<String> {
+pub fn describe_database(report: &DbReport) -> Vec<String> {
     if is_sound(report) {
         return vec![
             "every page of the database is sound now; check the node's memory and disk, and \
@@ -43,11 +43,11 @@ pub(super) fn describe_database(report: &DbReport) -> Vec<String> {
         .filter(|fault| fault.severity == Severity::Damage);
     let mut sentences: Vec<String> = damages.take(MAX_FAULTS).map(describe_fault).collect();
     sentences.extend(report.lost.as_ref().and_then(describe_loss));
-    sentences.iter().map(|text| printable(text)).collect()
+    sentences
 }
 
 /// Describes the damage in the WAL or the raft snapshots.
-pub(super) fn describe_file_faults<'a>(faults: impl Iterator<Item = &'a FileFault>) -> Vec<String> {
+pub fn describe_file_faults<'a>(faults: impl Iterator<Item = &'a FileFault>) -> Vec<String> {
     faults
         .filter(|fault| fault.severity == Severity::Damage)
         .take(MAX_FAULTS)
@@ -58,12 +58,12 @@ pub(super) fn describe_file_faults<'a>(faults: impl Iterator<Item = &'a FileFaul
                 (None, Some(offset)) => format!("offset {offset}: "),
                 (None, None) => String::new(),
             };
-            printable(&format!("{prefix}{}", fault.words))
+            format!("{prefix}{}", fault.words)
         })
         .collect()
 }
 
-pub(super) fn is_sound(report: &DbReport) -> bool {
+pub fn is_sound(report: &DbReport) -> bool {
     matches!(report.verdict, Verdict::Sound | Verdict::Warning)
 }
 

@@ -1,0 +1,95 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Runs the inspector, an embedded program that checks etcd's files on their node. It runs from memory.
+
+use serde::de::DeserializeOwned;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+
+use crate::{HELPER_INPUT, Machine, RemoteMachine};
+
+const CANNOT_RUN: &str = "the inspector could not run, or was killed";
+
+impl dyn Machine + '_ {
+    /// Returns the result of one of the inspector's commands, or why there is none.
+    pub async fn inspect<T: DeserializeOwned>(&self, arguments: &[&str]) -> Result<T, String> {
+        let output = match self.remote() {
+            Some(remote) => {
+                remote
+                    .output(
+                        &[&["exec", remote.inspector_path().await?], arguments].concat(),
+                        &[],
+                    )
+                    .await
+            }
+            None => {
+                self.run_helper(
+                    &[&["exec", HELPER_INPUT], arguments].concat(),
+                    &binary_for(self).await?,
+                )
+                .await
+            }
+        };
+        let output = output.map_err(|error| error.to_string())?;
+        match output.code {
+            Some(0) => serde_json::from_slice(&output.stdout).map_err(|error| error.to_string()),
+            _ => Err(failure(&output.stderr)),
+        }
+    }
+}
+
+pub(crate) fn failure(stderr: &[u8]) -> String {
+    base::terminal::printable(
+        String::from_utf8_lossy(stderr)
+            .lines()
+            .last()
+            .unwrap_or(CANNOT_RUN),
+    )
+}
+
+impl RemoteMachine {
+    /// Uploads the inspector once for each connection.
+    pub(crate) async fn inspector_path(&self) -> Result<&str, String> {
+        let upload = async || {
+            let binary = binary_for(self).await?;
+            let length = binary.len().to_string();
+            let mut process = self
+                .start(&["buffer", &length, "--", "exec", HELPER_INPUT, "stay"])
+                .await
+                .map_err(|error| error.to_string())?;
+            // A failure leaves the line without a number.
+            let (_, mut line) = (process.stdio.write_all(&binary).await, String::new());
+            let _ = BufReader::new(&mut process.stdio)
+                .read_line(&mut line)
+                .await;
+            let pid: u32 = line.trim().parse().map_err(|_| CANNOT_RUN)?;
+            Ok((format!("/proc/{pid}/exe"), process))
+        };
+        match self.inspector.get_or_init(upload).await {
+            // The id of a process that has ended may belong to another program.
+            Ok((_, process)) if process.exit.is_finished() => Err(CANNOT_RUN.to_owned()),
+            Ok((path, _)) => Ok(path),
+            Err(reason) => Err(reason.clone()),
+        }
+    }
+}
+
+/// Reads the architecture from the ELF header of a program that runs on the node.
+#[cfg(feature = "inspector")]
+async fn binary_for(machine: &dyn Machine) -> Result<Vec<u8>, String> {
+    let header = machine
+        .read_range("/proc/self/exe", 0, inspector::ELF_HEADER_BYTES)
+        .await
+        .map_err(|error| error.to_string())?;
+    // Unpacking on this thread would add to the times of concurrent probes.
+    let binary =
+        tokio::task::spawn_blocking(move || inspector::binary_for_elf_header(&header)).await;
+    Ok(binary
+        .ok()
+        .flatten()
+        .ok_or("this build has no inspector for the node's architecture")?)
+}
+
+#[cfg(not(feature = "inspector"))]
+async fn binary_for(_: &dyn Machine) -> Result<Vec<u8>, String> {
+    Err("this build has no inspector".to_owned())
+}

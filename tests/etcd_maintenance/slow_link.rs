@@ -1,0 +1,128 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Both plugins over a slow link, with their default timeouts. The link is a stand-in for a VPN.
+
+use std::time::Duration;
+
+use lab::{LinkSpeed, SlowLink};
+use serde_json::Value;
+
+use crate::repair_site::{Fault, Site};
+
+fn site(name: &str, megabytes: u64) -> (Site, SlowLink) {
+    let mut site = Site::new(name, 3, &[]);
+    site.lab.fill(0..megabytes).unwrap();
+    site.inject(1, Fault::Corrupt);
+    site.user.timeouts = ["2s", "5s"];
+    let link = SlowLink::for_ssh(site.lab.nodes()).unwrap();
+    (site, link)
+}
+
+fn json(site: &Site, arguments: &str) -> Value {
+    site.user
+        .run(&site.user.health(&format!("{arguments} -o json >out.json")));
+    serde_json::from_slice(&std::fs::read(site.user.file("out.json")).unwrap()).unwrap()
+}
+
+#[test]
+fn round_trips_and_bytes_are_limited() {
+    let (mut site, link) = site("trips", 10);
+    site.user.timeouts = ["10s", "20s"];
+    let user = &site.user;
+    link.set_speed(LinkSpeed::VPN);
+    let assert_within = |round_trips, bytes| {
+        let traffic = link.take_traffic();
+        println!("{traffic:?}");
+        assert!(traffic.round_trips <= round_trips && traffic.downloaded_bytes <= bytes);
+    };
+    user.expect(
+        &user.health("-o wide"),
+        4,
+        &["/var/lib/etcd on ssh://", "meta page"],
+    );
+    assert_within(100, 1_000_000);
+    user.expect(&user.replace("node n2 --yes"), 0, &[]);
+    assert_within(350, 8_000_000);
+    site.assert_whole(&[0, 1, 2]);
+
+    let estimated = json(&site, "top --sample 0s");
+    assert_within(100, 1_500_000);
+    link.set_speed(LinkSpeed::default());
+    let [estimated, exact] =
+        [estimated, json(&site, "top --sample 0s")].map(|it| it["resources"][0].clone());
+    assert_eq!(
+        (&estimated["name"], &estimated["objects"]),
+        (&exact["name"], &exact["objects"])
+    );
+    let ratio =
+        estimated["current_bytes"].as_f64().unwrap() / exact["current_bytes"].as_f64().unwrap();
+    assert!((0.99..1.01).contains(&ratio), "{estimated} {exact}");
+}
+
+#[test]
+fn a_poor_link_changes_no_finding_and_a_stall_is_survived() {
+    let (site, link) = site("poor", 5);
+    let findings = || {
+        let report = json(&site, "");
+        let serious = report["findings"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .filter(|it| it["severity"] != "info");
+        (
+            Vec::from_iter(serious.map(|it| it["id"].clone())),
+            report["plan"].clone(),
+        )
+    };
+    let without_delay = findings();
+    link.set_speed(LinkSpeed::POOR);
+    assert_eq!(findings(), without_delay);
+
+    let user = &site.user;
+    let mut run = user.run_until(&user.replace("node n2 --yes"), "add");
+    link.stall(Duration::from_secs(60));
+    std::thread::sleep(Duration::from_secs(60));
+    if !run.wait().unwrap().success() {
+        user.expect(&user.replace("resume --yes"), 0, &[]);
+    }
+    site.assert_whole(&[0, 1, 2]);
+    user.expect(&user.health(""), 0, &["HEALTHY"]);
+}
+
+#[test]
+fn the_snapshot_can_stay_on_a_node() {
+    let (site, _link) = site("onnode", 1);
+    let replace = |directory| {
+        site.user
+            .replace(&format!("node n2 --yes --snapshot-on-node {directory}"))
+    };
+    site.user.expect(
+        &replace("/absent"),
+        3,
+        &["is not the absolute path of a directory"],
+    );
+    site.user.expect(&replace("/run"), 3, &["is in memory"]);
+    let text = site.user.expect(&replace("/var/lib"), 0, &[]);
+    let name = text
+        .split("/var/lib/etcd-")
+        .nth(1)
+        .and_then(|it| it.split_once(".db"))
+        .unwrap()
+        .0;
+    let mut copies = [0, 2]
+        .map(|node| {
+            site.lab
+                .node(node)
+                .host_path(&format!("/var/lib/etcd-{name}.db"))
+        })
+        .into_iter();
+    site.user.expect(
+        &format!(
+            "kubectl etcd-health db {}",
+            copies.find(|it| it.exists()).unwrap().display()
+        ),
+        0,
+        &[],
+    );
+    site.assert_whole(&[0, 1, 2]);
+}
