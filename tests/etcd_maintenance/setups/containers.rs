@@ -115,7 +115,8 @@ fn servers_with_the_same_ids_are_kept_apart() {
         &["are different processes"],
     );
 
-    drop(user.run_until(&user.replace("defrag --yes"), "snapshot"));
+    site.shell(1, "docker stop one");
+    drop(user.run_until(&user.replace("restart default --yes"), "wait"));
     site.user.access.clone_from(&engines[0]);
     assert!(
         !wait_for(&site.user, "healthy", 1, "")["plan"]

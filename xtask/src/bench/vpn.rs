@@ -106,7 +106,7 @@ impl BenchVpn {
         table.command(
             &format!("top, {} MB", self.megabytes),
             10,
-            "kubectl-etcd_health top --ssh n1",
+            "kubectl-etcd_health top --ssh n1 | grep 'configmaps  *filler'",
             0,
         )?;
         Ok(ExitCode::SUCCESS)
