@@ -10,6 +10,13 @@ use crate::{HELPER_INPUT, Machine, RemoteMachine};
 const CANNOT_RUN: &str = "the inspector could not run, or was killed";
 
 impl dyn Machine + '_ {
+    /// Saves time for a later [`Self::inspect`], which reports any failure.
+    pub async fn upload_inspector(&self) {
+        if let Some(remote) = self.remote() {
+            let _ = remote.inspector_path().await;
+        }
+    }
+
     /// Returns the result of one of the inspector's commands, or why there is none.
     pub async fn inspect<T: DeserializeOwned>(&self, arguments: &[&str]) -> Result<T, String> {
         let output = match self.remote() {

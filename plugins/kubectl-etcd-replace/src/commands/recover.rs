@@ -39,6 +39,9 @@ const OVERRIDES: &[RefusalId] = &[
 
 /// The arguments of `recover`.
 #[derive(Args)]
+#[command(mut_arg("snapshot_on_node", |arg| arg.hide(true).value_parser(
+    |_: &str| Err::<String, _>("a recovery always saves its snapshot on this machine")
+)))]
 #[command(after_help = EXAMPLES, args = crate::overrides::flags(OVERRIDES))]
 pub struct RecoverArgs {
     #[command(flatten)]

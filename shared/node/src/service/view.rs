@@ -43,7 +43,9 @@ impl ServiceManager {
             known_paths.map(|paths| data::inspect(runner, paths)),
         );
         let (service, early, locked_by_us, servers) = tokio::join!(
-            self.load_with(control),
+            self.load_reads.run(&runner.machine, async |machine| self
+                .load_with(&control.on(machine))
+                .await),
             early,
             runner.is_database_locked_by_us(),
             running_servers(control.machine())
@@ -56,7 +58,12 @@ impl ServiceManager {
                 None => data::inspect(runner, &service.paths).await,
             }
         };
-        let (inspection, etcd_version) = tokio::join!(inspect, self.etcd_version(&service));
+        // `check_unit` then finds the unit's files already read.
+        let (inspection, etcd_version, _) = tokio::join!(
+            inspect,
+            self.etcd_version(&service),
+            service.unit.unloaded_files(control.machine())
+        );
         let inspection = inspection?;
         let unit_process = service.unit.to_process_observation(/* seen_on */ "");
         let now = Timestamp::now();

@@ -95,8 +95,11 @@ pub(crate) async fn list_member_files(workspace: &Workspace) -> Result<Listing, 
     let paths = &workspace.paths;
     let mut listing = Listing::new();
     let snap = format!("{}/snap", paths.member_dir());
-    for (kind, directory) in [("snap", snap), ("wal", paths.wal())] {
-        for (name, metadata) in workspace.list_files(&directory).await? {
+    let wal = paths.wal();
+    let (snap_files, wal_files) =
+        tokio::try_join!(workspace.list_files(&snap), workspace.list_files(&wal))?;
+    for (kind, directory, files) in [("snap", snap, snap_files), ("wal", wal, wal_files)] {
+        for (name, metadata) in files {
             // The name comes from the node, and becomes part of a local path.
             let is_safe_name = name
                 .chars()

@@ -365,17 +365,22 @@ async fn candidate_programs(
         let program = with_io_timeout(from_image(workspace, &image, names)).await;
         programs.extend(program.map_err(|error| workspace.error("read etcd's image", error))?);
     }
-    for name in names {
-        for path in BINARY_DIRECTORIES.map(|directory| format!("{directory}/{name}")) {
-            let metadata = workspace.metadata(&path).await?;
-            if metadata.is_some_and(|file| file.is_file()) {
-                programs.push(Program {
-                    path,
-                    ..Program::default()
-                });
-            }
-        }
-    }
+    let paths = Vec::from_iter(
+        names
+            .iter()
+            .flat_map(|name| BINARY_DIRECTORIES.map(|directory| format!("{directory}/{name}"))),
+    );
+    let found =
+        futures_util::future::try_join_all(paths.iter().map(|path| workspace.metadata(path)))
+            .await?;
+    let files = paths
+        .into_iter()
+        .zip(found)
+        .filter(|(_, metadata)| metadata.is_some_and(|it| it.is_file()));
+    programs.extend(files.map(|(path, _)| Program {
+        path,
+        ..Program::default()
+    }));
     Ok(programs)
 }
 

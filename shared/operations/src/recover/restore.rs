@@ -295,15 +295,24 @@ async fn copy_old_ownership(workspace: &Workspace) -> Result<(), ShownError> {
         None => old_directory.clone(),
     };
     // The helper's `like A B` gives B the owner and label of A. The empty name is the member directory.
-    for name in ["/snap", "/wal", ""] {
-        let directory = workspace.scratch_path(&format!("{RESTORED_MEMBER_DIR}{name}"));
-        for (file, _) in workspace.list_files(&directory).await? {
-            let path = format!("{directory}/{file}");
-            let command = ["like", &old_file, &path, "--private"];
-            workspace.run_helper(&command).await?;
-        }
-        let command = ["like", &old_directory, &directory, "--private"];
-        workspace.run_helper(&command).await?;
+    let directories = ["/snap", "/wal", ""]
+        .map(|name| workspace.scratch_path(&format!("{RESTORED_MEMBER_DIR}{name}")));
+    let listings =
+        futures_util::future::try_join_all(directories.iter().map(|it| workspace.list_files(it)))
+            .await?;
+    let mut pairs = Vec::new();
+    for (directory, files) in directories.into_iter().zip(listings) {
+        pairs.extend(
+            files
+                .iter()
+                .map(|(file, _)| (&old_file, format!("{directory}/{file}"))),
+        );
+        pairs.push((&old_directory, directory));
     }
-    Ok(())
+    let commands = Vec::from_iter(
+        pairs
+            .iter()
+            .map(|(old, new)| ["like", old.as_str(), new.as_str(), "--private"]),
+    );
+    workspace.run_helper(&commands.join(&"--")).await
 }

@@ -109,11 +109,13 @@ impl Recovery {
 
     /// Chooses the source again, because only the files of stopped members are final.
     pub(super) async fn choose_source_again(&mut self) -> Result<(), Failure> {
-        for member in &mut self.members {
+        futures_util::future::try_join_all(self.members.iter_mut().map(async |member| {
             if let Some(workspace) = &member.workspace {
                 member.record.log_modified = workspace.log_modified().await?;
             }
-        }
+            Ok::<_, ShownError>(())
+        }))
+        .await?;
         self.read_members().await?;
         self.choose_source(&self.evidence()?).map(drop)
     }

@@ -103,6 +103,7 @@ impl Opener {
                 false => Vec::new(),
             },
             skips_private_containers: false,
+            has_failing_member: Default::default(),
             routes: settings.nodes.containers.clone(),
             helper: settings.helper.clone(),
             include_other_clusters: settings.include_other_clusters,

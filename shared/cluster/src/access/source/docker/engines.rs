@@ -160,6 +160,8 @@ pub struct DiscoveryOptions {
     /// Whether the machine has another etcd that takes precedence over those clusters.
     pub skips_private_containers: bool,
     pub routes: ContainerRoutes,
+    /// Set once any node's survey has found a failing member.
+    pub has_failing_member: tokio::sync::watch::Sender<bool>,
     pub helper: node_helper::HelperSource,
     /// Whether to include the containers of other etcd clusters.
     pub include_other_clusters: bool,

@@ -96,7 +96,7 @@ pub async fn leader_has_entry(
     // The inspector is uploaded meanwhile.
     let (wal_dir, _) = tokio::join!(
         super::storage::wal_directory(&machine, installation.as_ref(), leader),
-        on_node::<()>(machine.as_ref(), &["probe"])
+        machine.upload_inspector()
     );
     let wal_dir = wal_dir?;
     log_has_entry(machine.as_ref(), &wal_dir, entry).await
@@ -127,7 +127,7 @@ async fn read_range(machine: &dyn Machine, path: &str, offset: u64, bytes: u64) 
 }
 
 /// Asks the inspector on a remote node. Without it, the caller fetches a few blocks of the files.
-pub(super) async fn on_node<T: serde::de::DeserializeOwned>(
+async fn on_node<T: serde::de::DeserializeOwned>(
     machine: &dyn Machine,
     arguments: &[&str],
 ) -> Option<T> {

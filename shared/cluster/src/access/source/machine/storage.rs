@@ -106,10 +106,7 @@ pub async fn attach_storage(
 ) {
     let call_timeout = call_timeout + machine.link_allowance();
     // The upload of the inspector needs no paths, so it starts at once.
-    let upload = timeout(
-        call_timeout,
-        super::raft_state::on_node::<()>(machine.as_ref(), &["probe"]),
-    );
+    let upload = timeout(call_timeout, machine.upload_inspector());
     if let (Ok(Some(mut facts)), _) = tokio::join!(
         timeout(call_timeout, read(machine, installation, process)),
         upload

@@ -39,6 +39,7 @@ pub async fn survey(
     options: DiscoveryOptions,
     call_timeout: Duration,
 ) -> Survey {
+    let has_failing_member = options.has_failing_member.clone();
     let find_displaced = Box::pin(open_database::find_displaced(machine.as_ref()));
     let (mut survey, host, displaced) = tokio::join!(
         find_processes(machine, installation, given_tls, options, call_timeout),
@@ -58,6 +59,7 @@ pub async fn survey(
     }
     let reads = survey.processes.iter_mut().map(async |process| {
         if storage::may_have_fault(process) {
+            has_failing_member.send_replace(true);
             storage::attach_storage(machine, installation, process, call_timeout).await;
         }
         let read = storage::locking_run(machine, process);

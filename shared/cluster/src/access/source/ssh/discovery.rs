@@ -239,6 +239,18 @@ impl SshDiscovery<'_> {
                 Err(ShownError::unknown(failure).with_hint("run the command again"));
         }
         port_probe.register_reached_node(&visit);
+        // A failing member's log is compared with the leader's, so upload the inspector before the leader is known.
+        if machine
+            .remote()
+            .is_some_and(|it| it.round_trip() >= machine::SLOW_ROUND_TRIP)
+        {
+            let mut has_failing_member = self.options.has_failing_member.subscribe();
+            tokio::spawn(async move {
+                if has_failing_member.wait_for(|it| *it).await.is_ok() {
+                    machine.upload_inspector().await;
+                }
+            });
+        }
         visit
     }
 
