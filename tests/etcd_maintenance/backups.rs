@@ -144,7 +144,6 @@ pub fn resumed_and_rehearsed() {
     });
 }
 
-/// k3s restores its own snapshots, so `recover` only names the file.
 pub fn k3s() {
     let lab = ServiceLab::up("backups-k3s", &[Style::K3s; 3]).unwrap();
     let access = (0..3).map(|node| format!("--ssh ubuntu@{} ", lab.node(node).address));
@@ -160,9 +159,6 @@ pub fn k3s() {
         lab.shell(node.index, "systemctl stop k3s").unwrap();
         ruin(&node.host_path(Style::K3s.data_dir()).join("member"));
     }
-    let advice = [
-        "unzip -p /var/saved/daily.zip",
-        "--etcd-s3=false --cluster-reset-restore-path=/var/saved/daily.unpacked",
-    ];
+    let advice = ["The best is /var/saved/daily.zip", "recover --snapshot"];
     user.expect(&user.replace("recover --yes"), REFUSED, &advice);
 }

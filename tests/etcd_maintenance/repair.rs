@@ -308,10 +308,10 @@ pub fn kubeadm() {
     lab.wait_control_plane().unwrap();
 }
 
-/// Uses the stand-in for k3s.
+/// Uses the stand-in for RKE2, whose liveness probe leaves half a minute after the alarm.
 #[test]
-fn a_k3s_server_is_removed_instead_of_replaced_during_the_alarm() {
-    let lab = lab::ServiceLab::up("repair-k3s", &[lab::Style::K3s; 3]).unwrap();
+fn an_rke2_server_is_removed_instead_of_replaced_during_the_alarm() {
+    let lab = lab::ServiceLab::up("repair-rke2", &[lab::Style::Rke2; 3]).unwrap();
     let user = User::new("--ssh n1".to_owned(), &lab.directory().join("bin"));
     user.expect(&user.replace("restart n2 --yes"), 0, &["3 of 3"]);
     let members = lab.member_list(0).unwrap();
@@ -319,6 +319,7 @@ fn a_k3s_server_is_removed_instead_of_replaced_during_the_alarm() {
         .iter()
         .find(|it| it.peer_urls.contains(&lab.node(0).peer_url()))
         .unwrap();
+    lab.corrupt(2).unwrap();
     let [ca, certificate, key] = lab.client_files();
     // etcdctl cannot raise an alarm. This is a gRPC frame with an AlarmRequest: ACTIVATE, the id, NOSPACE.
     let id = (0..10).map(|group| (first.id >> (7 * group)) as u8 & 0x7f | u8::from(group < 9) << 7);
@@ -337,7 +338,6 @@ fn a_k3s_server_is_removed_instead_of_replaced_during_the_alarm() {
         .arg(format!("{}/etcdserverpb.Maintenance/Alarm", lab.node(0).client_url()))
         .ok()
         .unwrap();
-    lab.corrupt(2).unwrap();
     let refusal = user.expect(&user.replace("node n3 --yes"), 3, &["(nospace)"]);
     user.expect(&crate::user::printed(&refusal, "remove").unwrap(), 0, &[]);
     user.expect(&user.replace("repair --yes"), 0, &["defragmented"]);

@@ -13,7 +13,7 @@ mod mistakes;
 mod operator;
 mod outage;
 mod platforms;
-mod rancher;
+
 mod random_mistakes;
 mod releases;
 mod restores;
@@ -52,8 +52,6 @@ const SCENARIOS: &[(&str, fn())] = &[
     ("ssh", scenarios::over_ssh),
     ("rehearsal", scenarios::rehearsal),
     ("systemd", platforms::systemd),
-    ("k3s", rancher::k3s),
-    ("rke2", rancher::rke2),
     ("kubeadm", platforms::kubeadm),
     ("undo-swap", crashes::rollback_after_the_swap),
     ("kills", crashes::killed_at_every_step),

@@ -35,7 +35,13 @@ fn the_result_equals_that_of_etcdutl_and_needs_only_the_releases_own_tool() {
         let revision = etcd.revision();
         etcd.save_snapshot(&path("original.db"));
         let bump = |to: &str, revision| {
-            salvage::write_bumped_snapshot(&path("original.db"), &path(to), revision, &|_| ())
+            salvage::write_bumped_snapshot(
+                &path("original.db"),
+                &path(to),
+                revision,
+                salvage::Alarms::Keep,
+                &|_| (),
+            )
         };
         assert!(bump("lower.db", revision).is_err());
         bump("ours.db", revision + BUMP).unwrap();

@@ -8,5 +8,6 @@
 mod helper;
 mod operator;
 mod rancher;
+mod rancher_faults;
 mod successor;
 mod units;

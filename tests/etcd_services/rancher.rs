@@ -252,7 +252,8 @@ fn rke2_servers_rejoin_their_cluster() {
         operator.lab.corrupt(0).unwrap();
         let report = operator.on_node(0, &health_binary(), "-o json").stdout;
         assert!(
-            report.contains("/var/log/pods/") && report.contains("rke2-server is activating"),
+            report.contains("journalctl --unit rke2-server")
+                && report.contains("etcd-replace node"),
             "{report}"
         );
         operator.assert_repairs(0, || operator.replace_with_power_cut(0, step));

@@ -175,6 +175,17 @@ impl ClusterView<'_> {
             // `AnotherReplace` stands for any other run in progress.
             return vec![Refusal::new(RefusalId::AnotherReplace, sentence, remedy)];
         }
+        if self.quorum.healthy_voters < self.quorum.voters
+            && let Some((_, remedy)) = self.larger_quota_plan()
+        {
+            let id = if self.quorum_holds() {
+                RefusalId::MemberUnhealthy
+            } else {
+                RefusalId::QuorumLost
+            };
+            let sentence = "the database is full, and not every member is running";
+            return vec![Refusal::new(id, sentence, remedy.text).with_commands(remedy.commands)];
+        }
         // Reuse a replacement's checks of quorum and data. The empty target excludes no member.
         let candidate = Candidate::new(self.clone(), Target::default());
         if let Some(lost) = quorum::no_quorum_refusal(&candidate) {

@@ -51,6 +51,26 @@ pub fn configured_bytes(config: &EtcdConfig) -> Option<u64> {
     Some(if bytes == 0 { DEFAULT_BYTES } else { bytes })
 }
 
+/// Doubles the smallest quota until the largest database leaves a third of it free. The result
+/// is capped at 8 GiB, or at that database's size plus 25% if that is more.
+pub(crate) fn larger_quota(largest: u64, quotas: &[u64]) -> u64 {
+    let mut bytes = quotas
+        .iter()
+        .min()
+        .unwrap_or(&DEFAULT_BYTES)
+        .saturating_mul(2);
+    while bytes / 3 * 2 < largest {
+        bytes = bytes.saturating_mul(2);
+    }
+    let limit = SUGGESTED_MAX_BYTES.max((largest + largest / 4).next_multiple_of(GIB));
+    let bytes = bytes.clamp(SUGGESTED_MIN_BYTES, limit);
+    // No member's quota may be lowered.
+    quotas
+        .iter()
+        .copied()
+        .fold(bytes.next_multiple_of(MIB), u64::max)
+}
+
 fn format_size(bytes: u64) -> String {
     human_bytes(bytes.cast_signed())
 }
@@ -251,20 +271,16 @@ impl ClusterView<'_> {
         }
     }
 
-    /// Doubles the smallest quota until the largest database leaves a third of it free. The result
-    /// is capped at 8 GiB, or at that database's size plus 25% if that is more.
     fn suggested_quota(&self) -> u64 {
-        let quotas = || self.voters().filter_map(MemberView::quota_bytes);
-        let sizes = self.voters().map(MemberView::database_bytes);
-        let largest = sizes.max().unwrap_or(0);
-        let mut bytes = quotas().min().unwrap_or(DEFAULT_BYTES).saturating_mul(2);
-        while bytes / 3 * 2 < largest {
-            bytes = bytes.saturating_mul(2);
-        }
-        let limit = SUGGESTED_MAX_BYTES.max((largest + largest / 4).next_multiple_of(GIB));
-        let bytes = bytes.clamp(SUGGESTED_MIN_BYTES, limit);
-        // No member's quota may be lowered.
-        quotas().fold(bytes.next_multiple_of(MIB), u64::max)
+        let largest = self
+            .voters()
+            .map(MemberView::database_bytes)
+            .max()
+            .unwrap_or(0);
+        larger_quota(
+            largest,
+            &Vec::from_iter(self.voters().filter_map(MemberView::quota_bytes)),
+        )
     }
 
     /// Whether the access method in use can change the settings of every voter and restart it.

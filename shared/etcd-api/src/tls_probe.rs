@@ -5,8 +5,10 @@
 use std::sync::{Arc, Mutex};
 
 use model::TlsObservation;
+use rustls::client::ResolvesClientCert;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::sign::{CertifiedKey, Signer, SigningKey};
 use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
 
 use super::certificate::certificate_facts;
@@ -29,6 +31,24 @@ pub struct TlsProbe {
 }
 
 impl TlsProbe {
+    /// Reads the chain of a port that may not accept our client certificate, such as a peer port.
+    pub async fn read_chain(
+        dialer: &Dialer,
+        verifier: Arc<dyn ServerCertVerifier>,
+        endpoint: &Endpoint,
+    ) -> Result<TlsObservation, EtcdError> {
+        let mut config = ClientConfig::clone(dialer.tls());
+        config.client_auth_cert_resolver = Arc::new(IfAccepted(config.client_auth_cert_resolver));
+        Self::handshake(
+            &dialer.with_tls(Arc::new(config)),
+            verifier,
+            Trust::AnyCertificate,
+            endpoint,
+        )
+        .await
+        .facts
+    }
+
     /// Performs a handshake and sends no data. `verifier` must really check certificates, because its verdict
     /// is recorded. `trust` decides whether a rejection aborts the handshake.
     pub async fn handshake(
@@ -124,5 +144,61 @@ impl ServerCertVerifier for RecordingVerifier {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.verifier.supported_verify_schemes()
+    }
+}
+
+/// Offers the client certificate only to a server that asks for its CA. Otherwise it abandons the handshake,
+/// because etcd logs both a foreign and a missing certificate as it logs a real fault.
+#[derive(Debug)]
+struct IfAccepted(Arc<dyn ResolvesClientCert>);
+
+impl ResolvesClientCert for IfAccepted {
+    fn resolve(
+        &self,
+        authorities: &[&[u8]],
+        schemes: &[SignatureScheme],
+    ) -> Option<Arc<CertifiedKey>> {
+        let key = self.0.resolve(authorities, schemes)?;
+        let is_issuer = |name: &&[u8]| {
+            key.cert
+                .iter()
+                .any(|der| der.windows(name.len().max(1)).any(|it| it == *name))
+        };
+        Some(
+            match authorities.is_empty() || authorities.iter().any(is_issuer) {
+                true => key,
+                false => Arc::new(CertifiedKey::new(Vec::new(), Arc::new(Abandon))),
+            },
+        )
+    }
+
+    fn has_certs(&self) -> bool {
+        self.0.has_certs()
+    }
+}
+
+/// A key that fails to sign, which makes rustls close the connection without an alert.
+#[derive(Debug)]
+struct Abandon;
+
+impl SigningKey for Abandon {
+    fn choose_scheme(&self, _: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
+        Some(Box::new(Self))
+    }
+
+    fn algorithm(&self) -> rustls::SignatureAlgorithm {
+        rustls::SignatureAlgorithm::ECDSA
+    }
+}
+
+impl Signer for Abandon {
+    fn sign(&self, _: &[u8]) -> Result<Vec<u8>, rustls::Error> {
+        Err(rustls::Error::General(
+            "the port requires a certificate from another CA".to_owned(),
+        ))
+    }
+
+    fn scheme(&self) -> SignatureScheme {
+        SignatureScheme::ECDSA_NISTP256_SHA256
     }
 }

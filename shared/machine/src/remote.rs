@@ -132,7 +132,14 @@ impl RemoteMachine {
 
     /// Checks that the helper may start a copy of itself, which fapolicyd's default rules forbid.
     /// A repair needs that copy to lock the database, and must find out before it stops etcd.
-    async fn check_detach(&self) -> io::Result<()> {
+    pub async fn check_detach(&self) -> io::Result<()> {
+        self.can_detach
+            .get_or_try_init(|| self.try_detach())
+            .await
+            .copied()
+    }
+
+    async fn try_detach(&self) -> io::Result<()> {
         let output = self
             .output(&["detach", HELPER_NAME, "version"], NO_INPUT)
             .await?;
@@ -247,8 +254,6 @@ impl Machine for RemoteMachine {
     }
 
     async fn run_helper(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
-        let check = || self.check_detach();
-        self.can_detach.get_or_try_init(check).await?;
         // `buffer` reads all input first, so that a lost connection cannot leave half a file.
         let length = input.len().to_string();
         let arguments = [&["buffer", &length, "--"], arguments].concat();

@@ -49,6 +49,30 @@ pub struct HostFacts {
     /// The etcd manifests that were found elsewhere on the node, if the kubelet's directory has none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moved_manifests: Vec<MovedManifest>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub server: Option<ServerFacts>,
+}
+
+/// The settings with which an RKE2 or k3s server would start next.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServerFacts {
+    pub is_provisioned_by_rancher: bool,
+    /// The host in its `server` setting.
+    pub join_host: Option<String>,
+    pub quota_bytes: Option<u64>,
+    pub quota_place: QuotaPlace,
+}
+
+/// Where a new quota takes effect.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum QuotaPlace {
+    /// A file of our own, at this path.
+    DropIn(String),
+    /// This file is read after ours, and would override it.
+    LaterFile(String),
+    #[default]
+    Flag,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

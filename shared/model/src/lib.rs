@@ -29,7 +29,7 @@ pub use distribution::Distribution;
 pub use etcd_config::EtcdConfig;
 pub use host::{
     CertificateFile, CertificateRole, CgroupDriver, HostAddress, HostFacts, KubeletFacts,
-    RequestFiles, SigningFiles,
+    QuotaPlace, RequestFiles, ServerFacts, SigningFiles,
 };
 pub use id::{ClusterId, MemberId};
 pub use manifest::{
@@ -54,7 +54,8 @@ pub use observation::{
 pub use pod::{PodEvent, PodFacts, Termination};
 pub use probe::{Probe, ProbeError, ProbeErrorKind};
 pub use process::{
-    ConfiguredLimit, LogTail, ProcessKind, ProcessObservation, ProcessSetup, ProcessState, Resource,
+    ConfiguredLimit, FailingUnit, LogTail, ProcessKind, ProcessObservation, ProcessSetup,
+    ProcessState, Resource,
 };
 pub use raft::{EMPTY_REVISION, REVISION_BUMP, quorum_size};
 pub use storage::{

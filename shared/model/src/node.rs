@@ -55,6 +55,9 @@ pub struct NodeObservation {
     /// The Cluster API object that manages this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<ClusterApiMachine>,
+    /// The status and message of the condition `EtcdIsVoter`, which RKE2 and k3s set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub etcd_condition: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

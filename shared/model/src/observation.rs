@@ -208,6 +208,16 @@ impl Observation {
         managed
             .flat_map(|node| node.addresses.iter().chain([&node.name]))
             .any(|address| hosts.contains(&address.as_str()))
+            || self.is_provisioned_by_rancher()
+    }
+
+    /// Rancher provisions through Cluster API, but leaves none of its files on the nodes.
+    pub fn is_provisioned_by_rancher(&self) -> bool {
+        let mut servers = self
+            .members
+            .iter()
+            .filter_map(|it| it.process.as_ref()?.host.as_ref()?.server.as_ref());
+        servers.any(|it| it.is_provisioned_by_rancher)
     }
 }
 

@@ -60,6 +60,17 @@ pub struct ProcessSetup {
     /// The stopped containers that a replacement has left in the same Compose service.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub compose_duplicates: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failing_unit: Option<FailingUnit>,
+}
+
+/// RKE2's unit, if it is stopped or keeps failing while its etcd pod runs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailingUnit {
+    pub name: String,
+    pub state_text: String,
+    /// The log signature with which its journal ends. The line itself could quote the join token.
+    pub signature: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

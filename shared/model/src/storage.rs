@@ -41,6 +41,11 @@ pub struct StoredRaftState {
     /// Whether both meta pages of the database are invalid. Other damage is not detected.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_database_damaged: bool,
+    /// The size that etcd compares with the quota.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub database_bytes: Option<u64>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_nospace_alarm: bool,
     /// The last committed entry. Left out of reports, because its checksum is derived from a stored value.
     #[serde(skip)]
     pub last_committed: Option<etcd_files::EntryId>,

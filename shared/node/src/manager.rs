@@ -183,6 +183,11 @@ pub trait MemberManager {
 
     fn manual_commands(&self, step: NodeStep<'_>) -> Vec<String>;
 
+    /// Stops the components that outlive a removed member's service, and cannot work without it.
+    async fn stop_dependents(&self) -> Result<(), NodeError> {
+        Ok(())
+    }
+
     /// Waits for the Kubernetes components that depend on the member. Returns a sentence for the final
     /// report, as an error if they have not recovered, or `None` if the manager knows of none.
     async fn wait_ready(

@@ -101,6 +101,7 @@ impl<'p> Planner<'p> {
             (Need::Attention, Some(member)) if proposal.replacement.is_some() => {
                 self.replace_unsafe(proposal, member, Phase::Replace)
             }
+            (Need::Quota, _) => self.run(proposal, Phase::Prepare, remedy),
             (Need::Procedure, _) => self.procedure(proposal),
             (Need::NewData, _) if is_critical => self.replace(proposal, Phase::ChooseData, remedy),
             (Need::NewData, _) => self.replace(proposal, Phase::Replace, remedy),

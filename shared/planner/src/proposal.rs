@@ -23,6 +23,8 @@ pub enum Need {
     Join,
     /// Space has to be reclaimed, or an alarm disarmed.
     Maintenance,
+    /// The quota has to be raised before members can stay up. The remedy starts them only with `restart`.
+    Quota,
     Quorum,
     /// Only the operator knows which data to keep.
     DataChoice,

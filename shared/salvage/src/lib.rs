@@ -57,7 +57,7 @@ mod version;
 
 pub use error::SalvageError;
 pub use salvage::{FIRST_VERSION_WITH_PASSWORD_HASHES, Options, Replay, Salvage};
-pub use snapshot::write_bumped_snapshot;
+pub use snapshot::{Alarms, write_bumped_snapshot};
 pub use stage::{REPLAY_FLAGS, REPLAY_SOCKET, STAGED_DATABASE, STAGED_LOG, is_replay_finished};
 pub use summary::{Omission, ResourceKeys, SalvageCompleteness, Summary, unconfirmed_file};
 pub use version::MinorVersion;

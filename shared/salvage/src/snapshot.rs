@@ -15,6 +15,12 @@ use crate::bolt::{BoltFile, BoltWriter, BucketRecords, BucketWriter};
 use crate::buckets::SCHEDULED_COMPACTION;
 use crate::error::SalvageError;
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Alarms {
+    Keep,
+    Clear,
+}
+
 /// Copies a sound database or snapshot to a new snapshot whose revision is raised to `revision` and
 /// marked as compacted, as `etcdutl snapshot restore --bump-revision --mark-compacted` does.
 ///
@@ -27,6 +33,7 @@ pub fn write_bumped_snapshot(
     from: &Path,
     to: &Path,
     revision: i64,
+    alarms: Alarms,
     progress: ProgressCallback<'_>,
 ) -> Result<(), SalvageError> {
     let bolt = BoltFile::open(from).map_err(SalvageError::reading(from))?;
@@ -40,6 +47,9 @@ pub fn write_bumped_snapshot(
         for (name, bucket) in &buckets {
             match name.as_slice() {
                 b"members" | b"members_removed" => {
+                    writer.write_small_bucket(name, &BucketRecords::new())?
+                }
+                b"alarm" if alarms == Alarms::Clear => {
                     writer.write_small_bucket(name, &BucketRecords::new())?
                 }
                 b"meta" => {

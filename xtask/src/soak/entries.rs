@@ -138,7 +138,7 @@ pub const ENTRIES: &[Entry] = &[
             "--test",
             "etcd_services",
             "--",
-            "k3s",
+            "rancher::k3s",
             "--nocapture",
         ],
         env: &[("ETCD_SERVICES_NEVER_READY", "1")],
@@ -154,7 +154,7 @@ pub const ENTRIES: &[Entry] = &[
             "etcd_services",
             "--",
             "kubeasz",
-            "rke2",
+            "rancher::rke2",
             "--nocapture",
         ],
         env: &[("ETCD_SERVICES_POWER_CUTS", "all")],
@@ -180,7 +180,7 @@ pub const ENTRIES: &[Entry] = &[
         cargo: RECOVER,
         env: &[(
             "ETCD_RECOVER_SCENARIOS",
-            "nospace,three-of-five,learner,single,auth,lost,missing-segment,foreign-snapshot,moved-member,restored-flags,restored-kept,restored-rejoined,full-disk,ssh,rehearsal,systemd,k3s,rke2",
+            "nospace,three-of-five,learner,single,auth,lost,missing-segment,foreign-snapshot,moved-member,restored-flags,restored-kept,restored-rejoined,full-disk,ssh,rehearsal,systemd",
         )],
     },
     Entry {

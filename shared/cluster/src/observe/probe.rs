@@ -286,9 +286,10 @@ impl Prober {
         }
         let began = Instant::now();
         let verifier = Arc::clone(&self.verifier);
-        let probe =
-            TlsProbe::handshake(&self.dialer, verifier, Trust::AnyCertificate, endpoint).await;
-        to_probe(probe.facts, began)
+        to_probe(
+            TlsProbe::read_chain(&self.dialer, verifier, endpoint).await,
+            began,
+        )
     }
 
     /// Probes TLS, `/metrics` and `/health` on one connection, because a handshake costs more than the

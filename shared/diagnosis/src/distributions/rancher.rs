@@ -2,6 +2,7 @@
 
 //! The manual steps printed for RKE2 and k3s, which share the code that runs etcd.
 
+pub mod quota;
 pub mod reset;
 
 use base::shell::quote;
@@ -53,7 +54,8 @@ impl Procedures for Rancher {
 
     fn raise_quota(&self, bytes: u64) -> String {
         format!(
-            "add `quota-backend-bytes={bytes}` to `etcd-arg` in the server's config.yaml and restart the service"
+            "write `etcd-arg+: [quota-backend-bytes={bytes}]` to /etc/rancher/{}/config.yaml.d/zz-kubectl-etcd-quota.yaml and restart the service",
+            self.program
         )
     }
 
@@ -73,9 +75,9 @@ impl Procedures for Rancher {
         Some(format!("\nWe have not run these steps on {}.", self.name))
     }
 
-    /// Returns only the introduction. `recover` appends the steps, which the `reset` module builds.
+    /// This applies only to nodes that Rancher provisioned. On others, `recover` prepares the restore.
     fn recovery(&self) -> Option<Remedy> {
-        Some(Remedy::manual("follow these steps", []))
+        Some(Remedy::manual(reset::RESTORE_IN_RANCHER, []))
     }
 
     /// Restarts the servers, which renews their certificates, and saves a new kubeconfig.

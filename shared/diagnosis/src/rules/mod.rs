@@ -53,6 +53,7 @@ pub(crate) struct Family {
 /// Every family. If two report the same finding, the wording of the first is kept.
 const FAMILIES: &[Family] = &[
     family::quorum_loss::FAMILY,
+    family::servers::FAMILY,
     family::expiry::FAMILY,
     family::logs::FAMILY,
     family::identity::FAMILY,

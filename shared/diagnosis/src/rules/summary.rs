@@ -119,6 +119,9 @@ fn unknown_summary(view: &ClusterView<'_>) -> String {
     if view.members.is_empty() {
         return "no etcd member was found".to_owned();
     }
+    if view.sees_only_k3s_api() {
+        return "the API server responds, but etcd was not checked".to_owned();
+    }
     if view.login_error().is_some() {
         return "etcd's authentication rejected this check".to_owned();
     }

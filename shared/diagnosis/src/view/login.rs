@@ -74,11 +74,35 @@ impl<'a> ClusterView<'a> {
 
     /// The refusal if the given user or endpoints cannot show the state of the cluster.
     pub fn access_refusal(&self) -> Option<Refusal> {
+        if self.sees_only_k3s_api() {
+            let remedy = "Add `--ssh USER@SERVER`. For `snapshot` and `defrag`, `--via api-helper` also works, with a temporary pod.";
+            return Some(Refusal::new(
+                RefusalId::NodeUnreachable,
+                "a kubeconfig alone does not reach the etcd of k3s",
+                remedy,
+            ));
+        }
         if self.learner_only_error().is_some() {
             let sentence = "only a learner responds, and it cannot list the members";
             let remedy = "Add a voting member to the access flags.";
             return Some(Refusal::new(RefusalId::ListNotCurrent, sentence, remedy));
         }
         Some(Refusal::not_permitted(&self.login_error()?.message))
+    }
+
+    pub(crate) fn sees_only_k3s_api(&self) -> bool {
+        let (observation, access) = (self.observation, &self.observation.access);
+        observation.distribution() == Some(model::Distribution::K3s)
+            && access.via == model::Via::Api
+            && !access.flags.iter().any(|it| it.starts_with("--cert"))
+            && observation
+                .kubernetes
+                .as_ref()
+                .is_some_and(|it| it.reachable == Some(Ok(())))
+            && !self.members.is_empty()
+            && self
+                .members
+                .iter()
+                .all(|it| !it.observed.answered() && it.observed.process.is_none())
     }
 }

@@ -2,6 +2,7 @@
 
 //! Reads the raft state of a database on another machine. It fetches only a few pages.
 
+use super::{Alarm, AlarmKind};
 use super::{Member, SmallBucket};
 use crate::layout::{BranchElement, BucketHeader, LeafElement, PageHeader, PageKind};
 use crate::meta_pages::read_metas;
@@ -18,6 +19,8 @@ pub enum DatabaseState {
         /// The ids, in hex.
         removed_members: Vec<String>,
         applied_index: u64,
+        bytes: u64,
+        has_nospace_alarm: bool,
     },
     /// Neither meta page is valid, so etcd cannot open the file.
     Damaged,
@@ -45,7 +48,13 @@ where
     // Skip the ids of current members. A restore on etcd 3.4 keeps the old list of removed members, and can
     // give an id from that list to a new member.
     let ids = removed.into_keys().filter(|id| !members.contains_key(id));
+    let alarms = pages.bucket(&buckets, "alarm").await.unwrap_or_default();
     Some(DatabaseState::Readable {
+        bytes: meta.high_water.saturating_mul(pages.page_bytes),
+        has_nospace_alarm: alarms
+            .keys()
+            .filter_map(|it| Alarm::parse(it))
+            .any(|it| it.alarm == AlarmKind::NoSpace),
         members: members
             .values()
             .filter_map(|value| Member::parse(value))

@@ -535,7 +535,7 @@ signatures:
     texts:
       - text: "found invalid file under data directory"
         kind: zap-msg
-        except: [".kubectl-etcd-"]
+        except: [".kubectl-etcd-", '"filename":"config"', '"filename":"name"', '"filename": "config"', '"filename": "name"']
         in: "etcd 3.4.13 .. etcd 3.7.1"
 
   - id: flags

@@ -42,6 +42,8 @@ pub struct ApiDiscovery {
     pub etcd: EtcdDeployment,
     /// Maps each node's name to its CPU architecture.
     pub architectures: BTreeMap<String, String>,
+    /// Maps each node's name to an image that it has.
+    pub images: BTreeMap<String, String>,
 }
 
 /// Queries the server version, the nodes and the pods, and finds etcd in them. With a namespace, only
@@ -104,6 +106,7 @@ pub async fn observe(
         },
         etcd,
         architectures,
+        images: objects.nodes.iter().filter_map(smallest_image).collect(),
     })
 }
 
@@ -147,6 +150,21 @@ async fn list_objects(
 fn architecture(node: &Node) -> Option<(String, String)> {
     let info = node.status.as_ref()?.node_info.as_ref()?;
     Some((node.metadata.name.clone()?, info.architecture.clone()))
+}
+
+/// This is usually the pause image. The helper runs nothing that is in it.
+fn smallest_image(node: &Node) -> Option<(String, String)> {
+    let images = node.status.as_ref()?.images.iter().flatten();
+    let named = images.filter_map(|it| {
+        Some((
+            it.size_bytes,
+            it.names
+                .as_ref()?
+                .iter()
+                .rfind(|name| !name.contains("<none>"))?,
+        ))
+    });
+    Some((node.metadata.name.clone()?, named.min()?.1.clone()))
 }
 
 /// Lists the cluster's own etcd and API server pods, or all pods of one namespace.

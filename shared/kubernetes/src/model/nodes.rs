@@ -42,6 +42,16 @@ pub(crate) fn node_observation(node: &Node) -> NodeObservation {
         name: node.metadata.name.clone().unwrap_or_default(),
         addresses: host_addresses(node),
         roles: roles.collect(),
+        etcd_condition: conditions
+            .iter()
+            .find(|it| it.type_ == "EtcdIsVoter")
+            .map(|it| {
+                format!(
+                    "{}: {}",
+                    it.status,
+                    it.message.as_deref().unwrap_or_default()
+                )
+            }),
         ready,
         pressures: pressures
             .map(|condition| NodeCondition {

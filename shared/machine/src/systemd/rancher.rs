@@ -8,6 +8,7 @@ use std::io::{self, ErrorKind};
 
 use etcd_api::config::parse_config_file;
 use model::{Distribution, EtcdConfig};
+use model::{QuotaPlace, ServerFacts};
 use serde_json::{Map, Value};
 
 use super::command::{UnitCommand, file_name};
@@ -29,6 +30,7 @@ const VARIABLES: [(&str, &str); 7] = [
 
 /// The configuration file that Rancher writes on the nodes that it provisions.
 const RANCHER_CONFIG: &str = "50-rancher.yaml";
+const QUOTA_CONFIG: &str = "zz-kubectl-etcd-quota.yaml";
 const RKE2_JOIN_PORT: u16 = 9345;
 const K3S_DEFAULT_JOIN_PORT: u16 = 6443;
 
@@ -209,6 +211,42 @@ impl RancherServer {
         match self.get("data-dir") {
             Some(directory) => format!("{}/{relative}", directory.trim_end_matches('/')),
             None => format!("/var/lib/rancher/{}/{relative}", self.program()),
+        }
+    }
+
+    pub fn facts(&self) -> ServerFacts {
+        let quota_in = |list: &str| {
+            let (_, rest) = list.rsplit_once("quota-backend-bytes=")?;
+            rest.split(|c: char| !c.is_ascii_digit())
+                .next()?
+                .parse::<u64>()
+                .ok()
+        };
+        // The flags are appended to the list from the files, and the last quota wins.
+        let flags = self
+            .occurrences("etcd-arg")
+            .filter(|(_, source)| **source == SettingSource::Flag);
+        let from_flag = flags.filter_map(|(value, _)| quota_in(value)).last();
+        let drop_in = format!("{}/{QUOTA_CONFIG}", self.drop_in_directory);
+        let later_files = self
+            .occurrences("etcd-arg")
+            .filter_map(|(_, source)| match source {
+                SettingSource::File(path) if *path > drop_in => Some(path.clone()),
+                _ => None,
+            });
+        ServerFacts {
+            is_provisioned_by_rancher: self.is_provisioned_by_rancher,
+            join_host: self
+                .get("server")
+                .filter(|url| !url.contains('@'))
+                .and_then(model::url::host)
+                .map(str::to_owned),
+            quota_bytes: from_flag.or_else(|| quota_in(self.value_from_files("etcd-arg")?)),
+            quota_place: match (from_flag, later_files.last()) {
+                (Some(_), _) => QuotaPlace::Flag,
+                (None, Some(path)) => QuotaPlace::LaterFile(path),
+                (None, None) => QuotaPlace::DropIn(drop_in),
+            },
         }
     }
 

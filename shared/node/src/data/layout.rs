@@ -98,6 +98,14 @@ impl DataPaths {
         self.database_in(&self.member_dir())
     }
 
+    pub fn snap_dir(&self) -> String {
+        self.in_data_dir(if self.is_nested {
+            "etcd/member/snap"
+        } else {
+            "member/snap"
+        })
+    }
+
     pub fn wal(&self) -> String {
         let nesting = if self.is_nested { "/etcd" } else { "" };
         let default = format!("{}{nesting}/member/wal", self.data_dir);

@@ -50,13 +50,27 @@ fn build_manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
         .filter(|(_, observed)| member_health(request.observation, observed).is_healthy())
         .flat_map(|(listed, _)| &listed.peer_urls)
         .filter_map(|url| url_host(url));
+    let mut healthy_peers = Vec::from_iter(healthy_peers);
+    // A recovery blocks every server that it reaches, so one that accepts a connection is in the new cluster.
+    if base::stamp::of_recovery(request.run_id).is_some() {
+        let processes = request
+            .observation
+            .members
+            .iter()
+            .filter_map(|it| it.process.as_ref());
+        let urls = processes.flat_map(|it| it.config.urls("initial-advertise-peer-urls"));
+        healthy_peers = urls
+            .filter(|url| !request.target.peer_urls.contains(url))
+            .filter_map(|url| url_host(&url))
+            .collect();
+    }
     // RKE2 and k3s have no etcd binary on the node to ask, so use the version that the member reported.
     let version = rancher.and(observed).and_then(|member| member.version());
     Some(ServiceManager {
         control: UnitControl::new(node.machine.ok()?, installation.unit?),
         rancher,
         peer_urls: request.target.peer_urls.clone(),
-        healthy_peers: healthy_peers.collect(),
+        healthy_peers,
         nodes: request.settings.nodes.clone(),
         aside_dir: request.aside_dir.map(str::to_owned),
         version: version.into(),

@@ -206,14 +206,19 @@ impl MemberManager for ServiceManager {
         }
         let (machine, mut messages) = (self.control.machine(), Vec::new());
         // RKE2's etcd pod has one log for each start. Read the last two, as the newest may be nearly empty.
-        for log in pod_logs(machine).await.iter().rev().take(2).rev() {
+        let logs = pod_logs(machine).await;
+        for log in logs.iter().rev().take(2).rev() {
             let tail = file_tail(machine, &log.path).await.unwrap_or_default();
             // Each line begins with a time, a stream and a tag.
             for line in &tail.lines {
                 messages.extend(line.splitn(4, ' ').last().map(str::to_owned));
             }
         }
-        Ok(messages.split_off(messages.len().saturating_sub(lines as usize)))
+        messages.drain(..messages.len().saturating_sub(lines as usize));
+        // RKE2 itself can panic on the database, before it starts the pod.
+        let since = logs.last().map(|it| it.modified);
+        messages.extend(self.control.journal(lines, since).await.unwrap_or_default());
+        Ok(messages)
     }
 
     async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
@@ -239,12 +244,22 @@ impl MemberManager for ServiceManager {
     /// Waits for an RKE2 or k3s server. `None` for a plain etcd unit, which needs no further wait.
     async fn wait_ready(
         &self,
-        _: crate::WaitFor,
+        goal: crate::WaitFor,
         stop: &StopFlag,
     ) -> Option<Result<String, String>> {
-        match self.rancher {
-            Some(_) => Some(self.wait_until_active(stop).await),
-            None => None,
+        // The unit does not become active while etcd rejects writes.
+        match (self.rancher, goal) {
+            (Some(_), crate::WaitFor::Node) => Some(self.wait_until_active(stop).await),
+            _ => None,
+        }
+    }
+
+    async fn stop_dependents(&self) -> Result<(), NodeError> {
+        match &self.load().await?.program {
+            Program::Rancher(server) if self.runs_etcd_in_pod() => {
+                self.stop_control_plane(server).await
+            }
+            _ => Ok(()),
         }
     }
 

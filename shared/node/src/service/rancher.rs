@@ -168,6 +168,39 @@ impl ServiceManager {
         Ok(())
     }
 
+    /// Ends RKE2's other static pods. Its own cleanup needs the running service (rke2 `pkg/rke2/spc.go`).
+    pub(super) async fn stop_control_plane(&self, server: &RancherServer) -> Result<(), NodeError> {
+        let (machine, own_files) = (self.control.machine(), server.data_path("server/"));
+        let programs = [
+            "kube-apiserver",
+            "kube-controller-manager",
+            "kube-scheduler",
+        ];
+        for pid in machine
+            .process_ids(&programs)
+            .await
+            .map_err(NodeError::from_machine)?
+        {
+            // A workload can run the control plane of another cluster.
+            if machine
+                .process_strings(pid, "cmdline")
+                .await
+                .iter()
+                .any(|word| word.contains(&own_files))
+            {
+                // They have no state, and a graceful exit would wait for etcd.
+                self.control
+                    .run(&[
+                        "sh",
+                        "-c",
+                        &format!("kill -KILL {pid} || test ! -e /proc/{pid}"),
+                    ])
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Sets RKE2's manifest aside, or the next kubelet would start the old pod before RKE2 has joined.
     pub(super) async fn set_manifest_aside(&self, server: &RancherServer) -> Result<(), NodeError> {
         let manifest = server.data_path(MANIFEST);

@@ -107,6 +107,9 @@ impl HelperRunner for MachineRunner {
     }
 
     async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
+        if let Some(remote) = self.machine.remote() {
+            self.with_deadline(remote.check_detach()).await?;
+        }
         let helper = self.machine.run_helper(args, content.unwrap_or_default());
         self.parse_output(&self.with_deadline(helper).await?)
     }

@@ -126,6 +126,15 @@ impl Defrag {
                  then restart it. In that case, stop the member and use `etcdutl defrag`, or replace it."
             ));
         }
+        if view.has_nospace_alarm()
+            && view
+                .observation
+                .distribution()
+                .is_some_and(|it| it.joins_automatically())
+        {
+            notes.push("During the alarm, the servers restart etcd every few minutes, which can interrupt this run. In that \
+                 case, raise the quota first, as `kubectl etcd-health --ssh USER@SERVER` describes.".to_owned());
+        }
         if let Some(names) = selected_names(&|member| view.defrag_may_stop_k3s(member)) {
             notes.push(format!(
                 "On a slow disk, the pause of {names} may exceed ten seconds. k3s then loses its \

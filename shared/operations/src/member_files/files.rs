@@ -94,7 +94,7 @@ pub(crate) struct MemberFiles {
 pub(crate) async fn list_member_files(workspace: &Workspace) -> Result<Listing, ShownError> {
     let paths = &workspace.paths;
     let mut listing = Listing::new();
-    let snap = format!("{}/snap", paths.member_dir());
+    let snap = paths.snap_dir();
     let wal = paths.wal();
     let (snap_files, wal_files) =
         tokio::try_join!(workspace.list_files(&snap), workspace.list_files(&wal))?;

@@ -21,7 +21,7 @@ impl Workspace {
     }
 
     pub(crate) async fn inspect_member(&self, listing: &Listing) -> InspectorResult<MemberSummary> {
-        let snap = format!("{}/snap", self.paths.member_dir());
+        let snap = self.paths.snap_dir();
         let wal = self.paths.wal();
         let mut arguments = vec!["member", &snap, &wal];
         arguments.extend(listing.values().map(|file| file.path.as_str()));

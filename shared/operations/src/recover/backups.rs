@@ -11,7 +11,7 @@ use base::error::ShownError;
 use base::human::{controls_terminal, human_bytes, pluralize};
 use base::shell::quote;
 use cli::system::free_bytes;
-use diagnosis::distributions::rancher::reset::restore_steps;
+
 use etcd_files::DatabaseSummary;
 use jiff::Timestamp;
 use machine::Metadata;
@@ -218,12 +218,7 @@ impl Recovery {
         // The distribution restores backups with its own procedure, so no `recover` command is offered.
         if refusal.id == RefusalId::NotOursToChange {
             refusal.remedy += " Restore it on that node, or copy it to the same path on another.";
-            // Only the refusals for RKE2 and k3s have steps. Rebuild those with the path of this backup.
-            if let Some(distribution) = self.observation.distribution()
-                && !refusal.steps.is_empty()
-            {
-                refusal.steps = restore_steps(distribution, &backup.path);
-            }
+
             return;
         }
         let mut path = PathBuf::from(&backup.path);
@@ -356,7 +351,7 @@ impl Recovery {
         let mut backups: Vec<_> = local.collect();
         let servers = self.members.iter().flat_map(|member| &member.server);
         let configured =
-            Vec::from_iter(servers.filter_map(|server| server.snapshot_directory.as_deref()));
+            Vec::from_iter(servers.filter_map(|server| server.get("etcd-snapshot-dir")));
         for node in self.nodes_to_search() {
             for (path, metadata) in backup_files_on(&node, &configured).await {
                 backups.push(Backup {

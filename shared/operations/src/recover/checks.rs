@@ -104,7 +104,13 @@ impl Recovery {
             let obstacles = view
                 .obstacles
                 .iter()
-                .filter(|obstacle| obstacle.refusal != RefusalId::WouldFail)
+                // There is no server to join until the new cluster has started.
+                .filter(|obstacle| {
+                    !matches!(
+                        obstacle.refusal,
+                        RefusalId::WouldFail | RefusalId::JoinServer
+                    )
+                })
                 .filter(|obstacle| !self.context.options.overrides(obstacle.refusal));
             refusals.extend(obstacles.map(obstacle_refusal));
             // The join uses learners (from 3.4), and 3.5.0 can panic after a member removal (etcd#13196).

@@ -40,7 +40,9 @@ impl Recovery {
             return Err(Failure::failed(message));
         }
         let (settings, stamp) = (self.start_settings(node), &self.record.stamp);
-        node.manager.write_join_settings(&settings, stamp).await?;
+        if self.record.prepared.is_none() {
+            node.manager.write_join_settings(&settings, stamp).await?;
+        }
         let definition = self.definition(self.first_position())?;
         node.manager.start(&definition).await?;
         let (client, revision) = self.wait_for_first_member(node).await?;
@@ -173,6 +175,11 @@ impl Recovery {
             self.context.run_mut().snapshot = Some(self.recovered_data()?.snapshot.clone());
             let (node, _) = self.members[position].node_and_workspace()?;
             self.check_may_join(position).await?;
+            if node.view.joins_itself {
+                // A server accepts a join only once it has started.
+                let _progress = self.context.progress("waiting for the other servers", None);
+                self.wait_for_joined_nodes().await;
+            }
             let cluster = self.observe_new_cluster().await?;
             if earlier_run.is_none() && !self.has_new_data(node) {
                 node.manager.stop().await?;
@@ -240,7 +247,10 @@ impl Recovery {
 
     pub(crate) fn endpoint_of(&self, member: &Member) -> Result<Endpoint, ShownError> {
         let mut url = member.record.target.client_urls.first();
-        if let Some(observed) = member.find_in(&self.observation) {
+        if let Some(observed) = member
+            .find_in(&self.observation)
+            .filter(|_| self.record.prepared.is_none())
+        {
             let entry = observed.listed.as_ref();
             let is_entry_current = entry.is_some_and(|it| member.has_any_peer_url(&it.peer_urls));
             // Ignore the observed endpoint if it may be the old address of a member that has moved.

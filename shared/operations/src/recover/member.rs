@@ -40,8 +40,8 @@ pub(crate) struct Member {
     pub unreachable_reason: Option<String>,
     /// Why its node must not be changed.
     pub refusal: Option<Refusal>,
-    /// The node's RKE2 or k3s settings, from which that distribution's procedure is written.
-    pub server: Option<distributions::Server>,
+    /// The node's RKE2 or k3s settings.
+    pub server: Option<machine::systemd::RancherServer>,
 }
 
 pub(crate) struct Node {
@@ -108,6 +108,10 @@ impl Member {
             if configured.name.is_empty() {
                 configured.name = record.target.name;
             }
+            // A reset leaves settings that have only loopback addresses.
+            if recovery.record.prepared.is_some() {
+                configured.client_urls = record.target.client_urls;
+            }
             record.target = configured;
         }
         if record.target.name.is_empty() {
@@ -134,11 +138,11 @@ impl Member {
             self.unreachable_reason = Some(error.message().to_owned());
         }
         let machine = machine.and_then(Result::ok);
+        if let Some(node) = &discovered {
+            self.server = super::rancher::read_server(node).await;
+        }
         // The recovery will be refused, so open only what is needed to print the distribution's procedure.
         if distributions::has_own_procedure(request.observation) {
-            if let Some(node) = &discovered {
-                self.server = distributions::read_server(node, request.target, stamp).await;
-            }
             let installation = discovered.and_then(|node| node.installation);
             self.workspace = machine.zip(installation).map(|(machine, installation)| {
                 let paths =
@@ -198,16 +202,10 @@ impl Member {
         let paths = DataPaths {
             data_dir: view.data.data_dir.clone(),
             wal_dir: view.data.wal_dir.clone(),
+            is_nested: view.joins_itself,
             ..DataPaths::from_config(&view.settings, /* working_dir */ "/")
         };
-        // RKE2 and k3s add their own member entry when they start.
-        if view.joins_itself {
-            self.refusal = Some(Refusal::new(
-                RefusalId::NotOursToChange,
-                format!("{} manages its own etcd membership", view.place),
-                "use its `--cluster-reset` procedure",
-            ));
-        } else if view.data.in_container_layer {
+        if view.data.in_container_layer {
             self.refusal = Some(Refusal::new(
                 RefusalId::CannotRecoverHere,
                 format!("{} keeps its data inside the container", view.place),

@@ -20,6 +20,7 @@ mod operation;
 mod other_run;
 mod plan;
 mod programs;
+mod rancher;
 mod record;
 mod replay;
 mod report;

@@ -69,7 +69,9 @@ impl Operation for Recovery {
         if self.resumed_in.is_some() {
             stages.insert(0, Reobserve);
         }
-        for (position, member) in self.members.iter().enumerate() {
+        let mut members = Vec::from_iter(self.members.iter().enumerate());
+        members.sort_by_key(|(_, it)| it.has_fixed_server());
+        for (position, member) in members {
             if rejoins(member) && position != self.first_position() {
                 let name = member.name().to_owned();
                 stages.push(Stage::Join { position, name });
@@ -134,7 +136,10 @@ impl Operation for Recovery {
 
     /// Undoes a new run after a refusal. A resumed run is kept, because the user may only have to add a flag.
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
-        if self.resumed_in.is_some() || self.has_new_cluster_started() {
+        if self.resumed_in.is_some()
+            || self.record.prepared.is_some()
+            || self.has_new_cluster_started()
+        {
             return Ok(None);
         }
         self.undo().await?;
@@ -219,7 +224,9 @@ impl Step<Recovery> for Stage {
                 format!("Start {first} alone. After its first write, there is no rollback. Then save the recovered data as a snapshot on this machine.")
             }
             Self::Replay => "Save the source as a snapshot on this machine.".to_owned(),
-            Self::Restore => {
+            Self::Restore if recovery.is_restored_by_operator() => format!("Put it on the node of {first}, with a higher revision and without alarms, and verify it."),
+Self::Swap if recovery.is_restored_by_operator() => "Print the distribution's restore command, and stop. You run that command, and then resume.".to_owned(),
+Self::Restore => {
                 "Restore it with a new cluster id and a higher revision, so that clients reload their data.".to_owned()
             }
             Self::Swap => {
@@ -243,6 +250,7 @@ impl Step<Recovery> for Stage {
             Self::Stop => recovery.stop().await,
             Self::Choose => recovery.choose_source_again().await,
             Self::Replay => recovery.recover_data().await,
+            Self::Restore if recovery.is_restored_by_operator() => recovery.prepare_restore().await,
             Self::Restore => {
                 recovery.record.new_cluster =
                     Some(recovery.restore(recovery.recovered_data()?).await?);

@@ -9,6 +9,7 @@ use base::error::ShownError;
 use diagnosis::blockers::CLUSTER_API_DIRECTORY;
 use diagnosis::procedures::static_pod::moved_manifest_hint;
 use diagnosis::rules::Commands;
+use diagnosis::view::ClusterView;
 use engine::{Failure, refuse};
 use etcd_files::DatabaseSummary;
 use model::{ClusterId, Distribution, Version};
@@ -103,6 +104,7 @@ impl Recovery {
         self.check_snapshot_version()?;
         self.check_space(source)?;
         self.check_login()?;
+        self.check_restore_token().await?;
         let _progress = self.context.progress("looking for etcd's binaries", None);
         let needs = self.replay_requirements(source, &evidence);
         self.programs = Programs::find(self.first_member(), &self.record.choices, needs).await?;
@@ -130,6 +132,11 @@ impl Recovery {
             may_replay: source.log.is_some() || source.base != BaseData::Snapshot,
             cannot_reach_peers: has_never_had_peers || urls.all(|url| url.starts_with("https://")),
             replays_a_learner: self.replays_a_learner(source, evidence.base(source)),
+            stored_version: self
+                .databases()
+                .chain(&self.snapshot_summary)
+                .filter_map(|it| it.identity.as_ref()?.cluster_version.as_ref()?.parse().ok())
+                .max(),
             oldest_etcd: self.minimum_etcd_version(source, evidence.base(source)),
         }
     }
@@ -140,6 +147,13 @@ impl Recovery {
         let Some(refusal) = blocker.filter(|refusal| refusal.id == RefusalId::MembersIntact) else {
             return Ok(());
         };
+        if let Some((_, remedy)) = ClusterView::new(&self.observation).larger_quota_plan() {
+            return refuse(Refusal {
+                remedy: format!("The database is full. {}", remedy.text),
+                commands: remedy.commands,
+                ..refusal
+            });
+        }
         let members = self.members.iter().zip(&evidence.candidates);
         let stopped = members.filter(|(_, m)| m.is_intact && m.presence == Presence::Down);
         let (managed, others): (Vec<_>, Vec<_>) = stopped
@@ -176,8 +190,8 @@ impl Recovery {
         if let Some(refusal) = self.choice_refusal(evidence) {
             return refuse(refusal);
         }
-        let servers = self.members.iter().flat_map(|member| &member.server);
-        if let Some(refusal) = distributions::refusal(&self.observation, evidence, servers) {
+
+        if let Some(refusal) = distributions::refusal(&self.observation, evidence) {
             return refuse(refusal);
         }
         if self.members.iter().all(|member| member.node.is_none()) {

@@ -70,6 +70,8 @@ pub(crate) struct ReplayRequirements {
     pub replays_a_learner: bool,
     /// The minimum etcd version, if any. An older etcd would misread the authentication data in the WAL.
     pub oldest_etcd: Option<MinorVersion>,
+    /// The cluster version in the databases, which has no patch number.
+    pub stored_version: Option<Version>,
 }
 
 /// A program to run on the node. Normally `path` is its file there. If `path` is `HELPER_INPUT`, the bytes in
@@ -143,8 +145,14 @@ impl Programs {
         choices: &Choices,
         needs: ReplayRequirements,
     ) -> Result<Self, Failure> {
+        let find_tool = async {
+            match member.server {
+                Some(_) => Ok(Default::default()),
+                None => find_restore_tool(member, choices).await,
+            }
+        };
         if !needs.may_replay {
-            let (restore, _) = find_restore_tool(member, choices).await?;
+            let (restore, _) = find_tool.await?;
             return Ok(Self {
                 restore,
                 ..Self::default()
@@ -161,7 +169,7 @@ impl Programs {
             let flags = replay_flags(&help, &node.view.settings);
             Ok::<_, Failure>((etcd, flags, can_inspect?))
         };
-        let (restore, for_replay) = tokio::join!(find_restore_tool(member, choices), for_replay);
+        let (restore, for_replay) = tokio::join!(find_tool, for_replay);
         let (restore, tool_can_bump) = restore?;
         let (etcd, etcd_flags, can_inspect) = for_replay?;
         Ok(Self {
@@ -248,7 +256,16 @@ async fn find_replay_etcd(
     needs: ReplayRequirements,
 ) -> Result<Program, Failure> {
     let (node, workspace) = member.node_and_workspace()?;
-    let Some(installed) = node.view.etcd_version else {
+    // RKE2 and k3s show their version only in a log, which may have been rotated. These patch releases are tested.
+    let stored = needs
+        .stored_version
+        .filter(|_| member.server.is_some())
+        .map(|it| match it.minor_pair() {
+            (3, 5) => Version::new(3, 5, 30),
+            (3, 6) => Version::new(3, 6, 5),
+            _ => it,
+        });
+    let Some(installed) = node.view.etcd_version.or(stored) else {
         return refuse(Refusal::new(
             RefusalId::NoRestoreTool,
             format!("the etcd version of {} is unknown", node.view.place),

@@ -48,6 +48,17 @@ pub(crate) struct Record {
     pub highest_revision: i64,
     pub data: Option<RecoveredData>,
     pub new_cluster: Option<ClusterId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub prepared: Option<PreparedRestore>,
+}
+
+/// The snapshot that the operator restores with RKE2 or k3s.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct PreparedRestore {
+    pub revision: i64,
+    pub bytes: u64,
+    /// The ids of the other members. That restore can repeat the old cluster id, so only these tell old data from new.
+    pub old_members: Vec<model::MemberId>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

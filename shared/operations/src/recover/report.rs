@@ -66,7 +66,7 @@ impl Recovery {
                 "members": plan.members,
             }),
             notes: problems
-                .chain(missing_data)
+                .chain(missing_data).chain(self.is_restored_by_operator().then(|| "The recovery of RKE2 and k3s is experimental. It was tested against stand-ins only.".to_owned()))
                 .chain(plan.has_cluster_api.then(|| CLUSTER_API_WARNING.to_owned()))
                 .collect(),
             refusals: plan.refusals.clone(),
@@ -128,6 +128,9 @@ impl Recovery {
                 left_out.join(", "),
                 self.context.options.join_command_template()
             ));
+        }
+        if self.record.prepared.is_some() {
+            next.push(format!("The restore kept the old data of {} as server/db/etcd-old-TIME, which `cleanup` does not delete.", self.first_member().name()));
         }
         if members.len() < 3 {
             next.push(

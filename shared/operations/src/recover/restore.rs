@@ -24,6 +24,7 @@ use crate::member_files::workspace::Workspace;
 
 /// The new member directory, below the scratch directory.
 pub(crate) const RESTORED_MEMBER_DIR: &str = "restored/member";
+pub(super) const UPLOADED_SNAPSHOT: &str = "snapshot.db";
 /// A revision from this value up can only be the result of damage.
 const IMPLAUSIBLE_REVISION: i64 = 1 << 50;
 
@@ -122,9 +123,8 @@ impl Recovery {
         fs::rename(copy, path).map_err(local_error(path))
     }
 
-    /// Restores the data as a cluster of one member, and returns the new cluster id. The revision
-    /// is bumped far above any that clients may have seen, so that it never goes backwards.
-    pub(crate) async fn restore(&self, data: &RecoveredData) -> Result<ClusterId, ShownError> {
+    /// A revision far above any that clients may have seen, so that it never goes backwards.
+    pub(super) fn new_revision(&self, data: &RecoveredData) -> i64 {
         // Include the revisions of damaged databases, because clients may have seen them too. Skip a revision
         // that is so high that the number itself must be damaged.
         let revisions = self.databases().filter_map(|database| database.revision);
@@ -132,7 +132,12 @@ impl Recovery {
             .filter(|revision| *revision < IMPLAUSIBLE_REVISION)
             .chain(data.salvage.iter().map(|s| s.summary.highest_revision))
             .fold(self.record.highest_revision.max(data.revision), i64::max);
-        let (path, revision) = (&data.snapshot, highest_seen + REVISION_BUMP);
+        highest_seen + REVISION_BUMP
+    }
+
+    /// Restores the data as a cluster of one member, and returns the new cluster id.
+    pub(crate) async fn restore(&self, data: &RecoveredData) -> Result<ClusterId, ShownError> {
+        let (path, revision) = (&data.snapshot, self.new_revision(data));
         // `replayed_summary` is set only if the replayed database was left on the node.
         match &self.replayed_summary {
             Some(summary) => self.restore_on_node(summary, path, revision).await?,
@@ -220,28 +225,40 @@ impl Recovery {
         }
     }
 
-    /// Makes a copy of the snapshot `path` with its revision bumped, then uploads and restores the copy. The
-    /// bump is done on this machine because the restore tools before etcd 3.4.27 and 3.5.10 cannot do it.
     async fn upload_and_restore(&self, path: &Path, revision: i64) -> Result<(), ShownError> {
+        let snapshot = self
+            .upload_bumped(path, revision, salvage::Alarms::Keep)
+            .await?;
+        let _progress = self.context.progress("restoring the snapshot", None);
+        self.run_restore_tool(&snapshot, &[]).await
+    }
+
+    /// Uploads a copy of the snapshot `path` with its revision bumped, and returns its path on the node. The
+    /// bump is done on this machine because the restore tools before etcd 3.4.27 and 3.5.10 cannot do it.
+    pub(super) async fn upload_bumped(
+        &self,
+        path: &Path,
+        revision: i64,
+        alarms: salvage::Alarms,
+    ) -> Result<String, ShownError> {
         let workspace = self.recreate_scratch().await?;
         let (from, to) = (path.to_owned(), self.copy_directory.path.join("bumped.db"));
         let progress = self.context.progress("bumping the revision", Some(0));
         let bumped = run_blocking(move || {
             let on_progress = db_report::progress_callback(&progress);
-            write_bumped_snapshot(&from, &to, revision, &on_progress)?;
+            write_bumped_snapshot(&from, &to, revision, alarms, &on_progress)?;
             Ok(to)
         })
         .await?;
         let size = fs::metadata(&bumped).map_err(local_error(&bumped))?.len();
-        let snapshot = workspace.scratch_path("snapshot.db");
+        let snapshot = workspace.scratch_path(UPLOADED_SNAPSHOT);
         let progress = self.context.progress("sending the snapshot", Some(size));
         workspace
             .upload(&bumped, size, &snapshot, &progress)
             .await?;
         drop(progress);
         fs::remove_file(&bumped).map_err(local_error(&bumped))?;
-        let _progress = self.context.progress("restoring the snapshot", None);
-        self.run_restore_tool(&snapshot, &[]).await
+        Ok(snapshot)
     }
 
     /// Runs `snapshot restore` on the first member's node, into the scratch directory.

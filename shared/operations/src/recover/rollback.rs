@@ -113,6 +113,7 @@ impl Recovery {
 
     /// Runs `undo` for the user's `rollback`, unless the new cluster may have writes to keep.
     pub(super) async fn undo_as_requested(&mut self) -> Result<Vec<String>, Failure> {
+        self.check_restore_not_run().await?;
         if self.is_start_unfinished() && self.stop_first_if_unused().await? {
             // A start without writes can be undone. Record the step before it, so `too_late_refusal` passes.
             self.record.step = StepId::Swap;
@@ -200,7 +201,8 @@ impl Recovery {
     pub(crate) async fn undo_swap(&mut self) -> Result<(), Failure> {
         self.refresh_nodes().await?;
         let is_gone = self.first_member().node.is_none() && self.is_destroyed(self.first_member());
-        if self.record.step == StepId::Swap && !is_gone {
+        let was_prepared = self.record.prepared.take().is_some();
+        if self.record.step == StepId::Swap && !is_gone && !was_prepared {
             let (node, workspace) = self.first_member().node_and_workspace()?;
             if self.has_new_data(node) {
                 // The restored data is kept, because somebody may have started etcd and written to it.

@@ -30,6 +30,10 @@ impl Recovery {
     /// Begins a resumed run. Before the new cluster has started, the recovery starts over. After that start,
     /// this stops the old members again, and removes the `--destroyed` members from the new cluster.
     pub(super) async fn reobserve(&mut self) -> Result<(), Failure> {
+        // The operator may have restored the snapshot, which then is the only copy in place.
+        if self.record.prepared.is_some() && !self.has_new_cluster_started() {
+            return Ok(());
+        }
         if !self.has_new_cluster_started() {
             self.undo_swap().await?;
             // Repeat the plan's checks. The plan itself is not needed again.
@@ -177,6 +181,9 @@ impl Recovery {
     /// Sets the first member's old data aside, and moves the restored data into its place. Fails if any
     /// member was started or unlocked since the source was chosen.
     pub(super) async fn swap(&mut self) -> Result<(), Failure> {
+        if let Some(prepared) = self.record.prepared.clone() {
+            return self.accept_restore(&prepared).await;
+        }
         self.refresh_nodes().await?;
         for (position, node) in self.reached_nodes() {
             let stays_stopped =
@@ -248,7 +255,12 @@ impl Recovery {
     }
 
     pub(crate) fn old_data_name(&self) -> String {
-        format!("member.before-{}", self.record.stamp)
+        let directory = if self.is_restored_by_operator() {
+            "etcd"
+        } else {
+            "member"
+        };
+        format!("{directory}.before-{}", self.record.stamp)
     }
 
     pub(crate) fn recovered_data(&self) -> Result<&RecoveredData, ShownError> {
@@ -264,7 +276,13 @@ impl Recovery {
     /// Whether the WAL on the node has the id of the new cluster.
     pub(crate) fn has_new_data(&self, node: &Node) -> bool {
         let identity = node.view.data.identity;
-        identity.is_some_and(|identity| Some(identity.cluster) == self.record.new_cluster)
+        let is_old = |id| {
+            self.record
+                .prepared
+                .as_ref()
+                .is_some_and(|it| it.old_members.contains(&id))
+        };
+        identity.is_some_and(|it| Some(it.cluster) == self.record.new_cluster && !is_old(it.member))
     }
 
     /// The settings with which the first member starts the new cluster.

@@ -3,6 +3,7 @@
 //! Finds the API servers that use the member being removed, and whether one of them is the
 //! control-plane endpoint, the address at which all nodes and users reach the Kubernetes API.
 
+use diagnosis::view::{MemberView, labels};
 use engine::Context;
 use etcd_api::Endpoint;
 use etcd_api::wire::RangeRequest;
@@ -188,8 +189,19 @@ impl Removal {
         let (node_name, node_view) = (&self.record.node, &self.state.node);
         // `joins_itself` marks RKE2 and k3s, which run etcd and the kubelet in one service.
         if node_view.joins_itself {
+            let (view, own) = (self.state.view(), self.member_node());
+            let joins_here = |member: &&MemberView<'_>| {
+                let host = member.server().and_then(|it| it.join_host.as_ref());
+                Some(member.id()) != self.context.run().old_id
+                    && host.is_some_and(|it| *it == own.name || own.addresses.contains(it))
+            };
+            let users = match labels(view.voters().filter(joins_here)).as_str() {
+                "" => "any agent".to_owned(),
+                names => format!("{names}, and of any agent"),
+            };
             return Some(format!(
-                "The whole server on {node_name} stops with its member, including the node's kubelet."
+                "The whole server on {node_name} stops with its member, including its API server and the node's \
+                 kubelet. Take it out of your load balancer. Change the `server` setting of {users} that names this node."
             ));
         }
         let nodes = Vec::from_iter(

@@ -287,6 +287,14 @@ impl Step<Removal> for Verify {
     }
 
     async fn run(&self, removal: &mut Removal) -> Result<(), Failure> {
+        if let Some(node) = removal
+            .context
+            .node
+            .as_ref()
+            .filter(|_| !removal.runs_successor())
+        {
+            node.stop_dependents().await?;
+        }
         let old_id = removal.context.run().old_id;
         engine::poll(removal, VERIFY_SECONDS, async |removal| {
             removal.observe(/* with_hashes */ false).await?;

@@ -43,6 +43,15 @@ impl Step<Replacement> for Verify {
     }
 
     async fn run(&self, replacement: &mut Replacement) -> Result<(), Failure> {
+        // RKE2 and k3s defragment a member once it votes, and it answers nothing meanwhile.
+        let mut server_status = None;
+        if replacement.state.node.joins_itself && !replacement.state.view().has_nospace_alarm() {
+            let _progress = replacement.context.progress("waiting for the server", None);
+            server_status = replacement
+                .node
+                .wait_ready(node::WaitFor::Node, &replacement.context.stop)
+                .await;
+        }
         verify(replacement).await?;
         let context = &replacement.context;
         for member in replacement.state.others() {
@@ -68,11 +77,13 @@ impl Step<Replacement> for Verify {
             return Ok(());
         }
         let _progress = context.progress("waiting for the node and its API server", None);
-        replacement.api_server_status = match replacement
-            .node
-            .wait_ready(node::WaitFor::Node, &context.stop)
-            .await
-        {
+        if server_status.is_none() {
+            server_status = replacement
+                .node
+                .wait_ready(node::WaitFor::Node, &context.stop)
+                .await;
+        }
+        replacement.api_server_status = match server_status {
             // The member manager knows of no Kubernetes component to wait for.
             None => api_server::readiness(&context.cluster, &context.stop).await,
             node_status => node_status,

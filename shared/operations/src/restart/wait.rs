@@ -12,15 +12,19 @@ use node::view::RuntimeState;
 use crate::nodes::ReachedNode;
 
 const CRASH_CHECK_INTERVAL: Duration = Duration::from_secs(15);
+/// RKE2 starts etcd only after its container runtime, and k3s can exit until its peers have started.
+const SERVER_START_TIME: Duration = Duration::from_secs(120);
 
 /// Checks the node for a crash from time to time, while the member is not healthy yet.
 pub(crate) struct CrashWatch {
+    began: Instant,
     checked_at: Instant,
 }
 
 impl CrashWatch {
     pub fn new() -> Self {
         Self {
+            began: Instant::now(),
             checked_at: Instant::now(),
         }
     }
@@ -32,6 +36,9 @@ impl CrashWatch {
         }
         self.checked_at = Instant::now();
         let view = node.manager.observe().await.ok()?;
+        if view.joins_itself && self.began.elapsed() < SERVER_START_TIME {
+            return None;
+        }
         // A kubelet can take a while to start a pod at all.
         let may_start_later =
             view.restarts_by_itself && node.manager.pod_image().await.ok()?.is_some();
@@ -48,7 +55,7 @@ pub(crate) async fn wait_for_api_server(
     node: &ReachedNode,
 ) -> Result<(), Failure> {
     let _progress = context.progress("waiting for the node's API server", None);
-    let goal = match view.has_nospace_alarm() {
+    let goal = match view.has_nospace_alarm() || view.voters().any(|it| it.is_at_quota()) {
         true => WaitFor::ApiServer,
         false => WaitFor::Node,
     };

@@ -128,10 +128,6 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
         ],
     ),
     (
-        Test("etcd_recover/rancher.rs", "recover_from_the_third_server"),
-        &["tee"],
-    ),
-    (
         Test(
             "etcd_manual/main.rs",
             "following_the_report_finishes_the_procedure",

@@ -69,15 +69,15 @@ impl ServiceLab {
         };
         let pki = &lab.ctl.pki;
         pki.issue("client", &CertificateFor::client("client", None))?;
+        let peer_pki = Pki::make(&directory.join("peer-pki"), "etcd-peer-ca")?;
         let keys = SshKeys::make(&directory)?;
         keys.write_client_files(&directory, &lab.nodes)?;
         at_once(&lab.nodes, |node| {
             let names = vec![node.name.clone(), "localhost".to_owned()];
             let addresses = vec![node.address, Ipv4Addr::LOCALHOST];
-            pki.issue(
-                &node.name,
-                &CertificateFor::server("etcd", names, addresses),
-            )?;
+            let certificate = CertificateFor::server("etcd", names, addresses);
+            pki.issue(&node.name, &certificate)?;
+            peer_pki.issue(&node.name, &certificate)?;
             prepare(node, &lab.nodes, &lab.spec.engine, "vfs", &keys)?;
             machine::install(node)?;
             lab.style(node.index)

@@ -69,7 +69,12 @@ impl Style {
         pki: &Pki,
         binaries: &EtcdBinaries,
     ) -> Result<()> {
-        link(&binaries.etcd, &node.folder().join("usr/bin/etcd"))?;
+        let etcd = if self.joins_itself() {
+            "usr/lib/stand-in/etcd"
+        } else {
+            "usr/bin/etcd"
+        };
+        link(&binaries.etcd, &node.folder().join(etcd))?;
         link(&binaries.etcdctl, &node.folder().join("usr/bin/etcdctl"))?;
         let file = |path: &str, text: &str| write(&node.host_path(path), text);
         let unit = |service: &str| write_unit(node, self.unit(), service);
@@ -221,6 +226,12 @@ impl Style {
             ("server-client", &node.name),
             ("peer-server-client", &node.name),
         ] {
+            // The peers have a CA of their own (k3s pkg/daemons/control/deps/deps.go).
+            let pki = if name.starts_with("peer") {
+                &Pki::at(&node.lab.join("peer-pki"))
+            } else {
+                pki
+            };
             copy(
                 &pki.certificate(source),
                 &server.join(format!("tls/etcd/{name}.crt")),

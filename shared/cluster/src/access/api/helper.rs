@@ -85,11 +85,12 @@ pub async fn open(
     })?;
     let mut pods = etcd.pods.iter();
     let etcd_pod = pods.find(|pod| pod.node.as_ref() == Some(&node.name));
-    // Prefer `--helper-image`, then the image of this node's etcd pod, then that of the first etcd pod.
+    // Prefer `--helper-image`, then the image of this node's etcd pod, then that of the first etcd pod. k3s has none.
     let image = settings
         .helper_image
         .clone()
         .or_else(|| etcd_pod.or(etcd.pods.first())?.process.image.clone())
+        .or_else(|| discovery.images.get(&node.name).cloned())
         .ok_or_else(|| {
             ShownError::usage("no image is known to be present on that node").with_hint(
                 "name one with `--helper-image IMAGE` (any image works, even one without a shell)",

@@ -26,7 +26,7 @@ const GENERAL_ADVICE: &str = "no client certificate for etcd was given or found.
     If Docker runs etcd, --docker-host ssh://root@{address} also works";
 /// k3s embeds etcd, so the general advice does not apply to it.
 const K3S_ADVICE: &str = "k3s keeps etcd and its certificates on its servers: run `sudo kubectl-etcd_health` \
-    on one, or read them through the API with `--via api-helper --helper-image IMAGE`";
+    on one, or read them through the API with `--via api-helper`";
 
 /// How to reach the members that were found through the Kubernetes API.
 pub struct ApiAccess {

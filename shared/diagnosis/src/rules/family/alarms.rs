@@ -65,6 +65,18 @@ const UNKNOWN_TYPE: Rule = Rule {
 };
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    if view
+        .members
+        .iter()
+        .all(|it| it.observed.alarms.value().is_none())
+        && view.quorum_is_lost()
+        && let Some(member) = view.voters().find(|it| it.has_stored_nospace_alarm())
+    {
+        findings.push(
+            nospace_finding(view, member.subject())
+                .with_evidence("node", "its database stores a NOSPACE alarm"),
+        );
+    }
     for Alarm { member_id, kind } in view.alarms() {
         let member = view.member(member_id);
         let subject = member.map_or(Subject::Cluster, MemberView::subject);

@@ -260,6 +260,26 @@ fn says_unknown_ca(reason: &str) -> bool {
     .any(|words| reason.contains(words))
 }
 
+/// Whether all peer certificates are from one CA that signs no client certificate. A connection that a member
+/// rejected then came from a client that tried the peer port, as earlier releases of this tool do.
+pub(super) fn have_separate_peer_ca(view: &ClusterView<'_>) -> bool {
+    use model::CertificateRole::{Ca, Peer, Server};
+    let mut issuers = view.voters().filter_map(MemberView::host).map(|host| {
+        let with_role = |role| host.certificates.iter().filter(move |it| it.role == role);
+        let issuer = &with_role(Peer).next()?.facts.issuer;
+        (with_role(Ca).any(|it| it.facts.subject == *issuer)
+            && with_role(Server).all(|it| it.facts.issuer != *issuer))
+        .then_some(issuer)
+    });
+    let Some(first) = issuers.next().flatten() else {
+        return false;
+    };
+    let mut presented = view
+        .voters()
+        .filter_map(|it| it.observed.peer_tls.value()?.chain.first());
+    issuers.all(|it| it == Some(first)) && presented.all(|it| it.issuer == *first)
+}
+
 /// Whether the member's certificates were verified, so that TLS errors in its log concern another party.
 pub(super) fn are_verified(member: &MemberView<'_>) -> bool {
     let seen = [&member.observed.client_tls, &member.observed.peer_tls];

@@ -81,6 +81,10 @@ fn unhealthy_findings(
     let is_renewed = has_exited && !view.may_have_expired_certificate(member);
     let is_superseded = |it: &LogFinding| {
         (has_alarm_list && ALARM_SIGNATURES.contains(&id(it)))
+            || (id(it).starts_with("tls-")
+                && id(it) != "tls-expired"
+                && it.last.text.contains("rejected connection")
+                && certificates::have_separate_peer_ca(view))
             || (has_exited && id(it) == "bind-addr" && member.has_listen_addresses())
             || (is_renewed && id(it) == "tls-expired" && !log.is_crash_cause(it))
     };

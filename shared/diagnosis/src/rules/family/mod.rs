@@ -29,6 +29,7 @@ pub mod process;
 pub mod quorum_loss;
 pub mod reachability;
 pub mod safeguards;
+pub mod servers;
 pub mod slowness;
 pub mod space;
 pub mod storage;

@@ -139,7 +139,7 @@ const MANIFEST_MOVED: Rule = Rule {
     reference: "docs/guides/runbook.md",
 };
 
-const RESTARTED: Rule = Rule {
+pub(super) const RESTARTED: Rule = Rule {
     id: "process-restarts",
     title: "etcd restarted repeatedly",
     severity: Severity::Warning,

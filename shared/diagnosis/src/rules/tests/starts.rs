@@ -27,6 +27,8 @@ pub(super) fn with_files(change: Change) -> Observation {
         removed_members: vec![MemberId(0xdead)],
         is_database_read: true,
         is_database_damaged: false,
+        database_bytes: None,
+        has_nospace_alarm: false,
         last_committed: None,
         is_in_leader_log: Some(true),
     };

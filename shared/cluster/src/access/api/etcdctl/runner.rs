@@ -9,7 +9,6 @@ use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use etcd_api::config::endpoints_from_config;
 use etcd_api::{Endpoint, Stream, alarms_from_status};
 use futures_util::future::join;
 use kubernetes::pods::{ExecOutput, exec};
@@ -365,7 +364,7 @@ impl PodEtcdctl {
 }
 
 fn first_endpoint(pod: &EtcdPod) -> Option<Endpoint> {
-    endpoints_from_config(&pod.process.config).first().cloned()
+    pod.endpoints(/* fallback_port */ 2379).into_iter().next()
 }
 
 fn is_kubelet_unreachable(error: &KubeError) -> bool {

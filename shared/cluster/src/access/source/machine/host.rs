@@ -6,7 +6,9 @@ use etcd_api::certificate_facts;
 use futures_util::future::join_all;
 use kubernetes::pod_from_yaml;
 use machine::Machine;
+use machine::systemd::RancherServer;
 use machine::systemd::{Unit, UnitError, inherited_etcd_variable};
+use model::ServerFacts;
 use model::{
     ACTIVE_MANIFEST, CertificateFile, CertificateRole, Distribution, EtcdConfig, HostAddress,
     HostFacts, RequestFiles, STOPPED_MANIFEST, SigningFiles,
@@ -46,11 +48,12 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
     if installation.file.starts_with("/proc/") {
         return None;
     }
-    let (addresses, (certificates, empty_certificates), settings_files, unchecked) = tokio::join!(
+    let (addresses, (certificates, empty_certificates), settings_files, unchecked, server) = tokio::join!(
         machine.run(&["ip", "-oneline", "address", "show"]),
         certificates(machine, installation),
         settings_files(machine, installation),
         unchecked_settings(machine, installation),
+        server_facts(machine, installation)
     );
     let is_unit_understood = !installation.unit_files.is_empty() && unchecked.is_none();
     let addresses = addresses.unwrap_or_default().stdout;
@@ -61,11 +64,28 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
         settings_files,
         moved_manifests: installation.moved_manifests.clone(),
         unit: installation.unit.clone(),
+        server,
         unchecked_settings: unchecked.map(|reason| reason.to_string()),
         unit_forces_new_cluster: is_unit_understood
             .then(|| installation.config.is_true("force-new-cluster")),
         ..HostFacts::default()
     })
+}
+
+async fn server_facts(machine: &dyn Machine, installation: &Installation) -> Option<ServerFacts> {
+    let distribution = installation
+        .distribution
+        .filter(|it| it.joins_automatically())?;
+    let unit = Unit::list(machine, &[installation.unit.as_deref()?])
+        .await
+        .ok()?
+        .pop()?;
+    Some(
+        RancherServer::load(machine, distribution, Some(&unit))
+            .await
+            .ok()?
+            .facts(),
+    )
 }
 
 async fn unchecked_settings(

@@ -86,6 +86,47 @@ fn shows_crash(tail: &LogTail) -> bool {
     })
 }
 
+pub(super) fn crash_signature(tail: &LogTail) -> Option<&'static etcd_logs::Signature> {
+    let catalogue = etcd_logs::catalogue().ok()?;
+    let diagnosis =
+        catalogue.diagnose(&catalogue.scan(tail.lines.iter().map(String::as_str)).ok()?);
+    catalogue.get(
+        &diagnosis
+            .cause
+            .filter(|_| diagnosis.state == MemberState::Crashed)?
+            .id,
+    )
+}
+
+/// Returns what RKE2 logged after its etcd pod last ran, if that explains more than the pod's log. The journal
+/// does not show etcd's starts, so an older panic in it would look current.
+pub(super) async fn crash_outside_pod(
+    machine: &dyn Machine,
+    journal: &LogTail,
+    logs: &[PodLog],
+) -> Option<LogTail> {
+    let since = logs.last().map_or(0, |it| it.modified.as_second());
+    let time = |line: &String| line.split(' ').next()?.parse::<Timestamp>().ok();
+    let lines = journal
+        .lines
+        .iter()
+        .skip_while(|line| time(line).is_none_or(|it| it.as_second() < since));
+    let recent = LogTail {
+        source: journal.source.clone(),
+        lines: lines.cloned().collect(),
+    };
+    // Without etcd, RKE2 also exits with errors that are only symptoms.
+    let cause =
+        crash_signature(&recent).filter(|it| it.origin != etcd_logs::Origin::Other && !it.echo)?;
+    let in_pod = pod_tail(machine, logs)
+        .await
+        .as_ref()
+        .and_then(crash_signature);
+    in_pod
+        .is_none_or(|it| cause.rank < it.rank)
+        .then_some(recent)
+}
+
 /// Reads the last lines of a file, in the format that the container runtime wrote.
 pub async fn file_tail(machine: &dyn Machine, path: &str) -> Option<LogTail> {
     let size_bytes = machine.metadata(path).await.ok()?.size_bytes;

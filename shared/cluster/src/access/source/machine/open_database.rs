@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use machine::Machine;
+use model::Distribution;
 use model::{EtcdConfig, ProcessObservation, ProcessState};
 use node_helper::{Kind, Outcome};
 
 use super::process::read_server;
+use crate::access::nodes::Installation;
 
 /// The kernel appends this to the path of a file that was deleted.
 const DELETED: &str = " (deleted)";
@@ -35,17 +37,42 @@ impl Displaced {
 }
 
 /// Checks every etcd process. A database that cannot be examined does not count as displaced.
-pub(super) async fn find_displaced(machine: &dyn Machine) -> Vec<Displaced> {
-    let ids = machine.process_ids(&["etcd"]).await.unwrap_or_default();
-    let checks = join_all(ids.into_iter().map(|pid| check_process(machine, pid))).await;
+pub(super) async fn find_displaced(
+    machine: &dyn Machine,
+    installation: Option<&Installation>,
+) -> Vec<Displaced> {
+    // k3s embeds etcd, and rewrites its command line as one word (k3s `pkg/proctitle`).
+    let embedded = installation
+        .filter(|it| it.distribution == Some(Distribution::K3s))
+        .map(|it| &it.config);
+    let programs: &[&str] = if embedded.is_some() {
+        &["k3s", "k3s server", "k3s-server"]
+    } else {
+        &["etcd"]
+    };
+    let ids = machine.process_ids(programs).await.unwrap_or_default();
+    let checks = join_all(
+        ids.into_iter()
+            .map(|pid| check_process(machine, pid, embedded)),
+    )
+    .await;
     checks.into_iter().flatten().collect()
 }
 
 /// Returns the process's database if it is displaced. `None` if it is in place or unreadable.
-async fn check_process(machine: &dyn Machine, pid: u32) -> Option<Displaced> {
+async fn check_process(
+    machine: &dyn Machine,
+    pid: u32,
+    embedded: Option<&EtcdConfig>,
+) -> Option<Displaced> {
     let maps_file = format!("/proc/{pid}/maps");
     let (server, maps) = tokio::join!(read_server(machine, pid), machine.read_text(&maps_file));
-    let (config, maps) = (server?.config, maps.ok()?);
+    let server_unit = server.as_ref()?.unit.clone();
+    let (config, maps) = (embedded.cloned().unwrap_or(server?.config), maps.ok()?);
+    // A pod can run another k3s, whose files are not the node's.
+    if embedded.is_some() && server_unit.is_none() {
+        return None;
+    }
     let path = mapped_database(&maps)?.to_owned();
     if !path.ends_with(DELETED) && !was_renamed(machine, pid, &config, &path).await? {
         return None;
@@ -80,6 +107,8 @@ fn mapped_database(maps: &str) -> Option<&str> {
     maps.lines()
         .filter_map(|line| line.get(line.find('/')?..))
         .filter(|path| path.trim_end_matches(DELETED).ends_with("/snap/db"))
+        // k3s reads a temporary copy when it starts.
+        .filter(|path| !path.contains("/etcd-tmp/"))
         .min_by_key(|path| path.ends_with(DELETED))
 }
 

@@ -19,6 +19,7 @@ use model::{
 use serde_json::{Value, json};
 
 use super::logs::{PodLog, file_tail, journal_tail, pod_logs, pod_tail};
+use super::logs::{crash_outside_pod, crash_signature};
 use super::process::{RunningServer, running_servers};
 use crate::access::nodes::Installation;
 use crate::access::source::docker::container::{may_be_etcd, process_from_inspect};
@@ -64,6 +65,18 @@ pub async fn processes(
     let is_static_pod = installation.manifest_directory().is_some()
         || installation.distribution == Some(Distribution::Rke2);
     let is_pod_down = is_static_pod && running.is_empty();
+    // RKE2 opens a copy of the database before it starts a kubelet, so a panic can be in its journal alone.
+    if is_pod_down
+        && let Some(service) = &mut service
+        && let Some(journal) = service.log.value()
+        && let Some(crash) = crash_outside_pod(machine, journal, &pod_logs).await
+    {
+        service.log = log_probe(Some(crash));
+        if service.state == ProcessState::Running {
+            service.state = ProcessState::Restarting;
+        }
+        return vec![service.clone()];
+    }
     // With RKE2 stopped there is no kubelet, so it is the service that has to be started.
     if is_pod_down
         && let Some(mut service) = service.take_if(|service| service.state == ProcessState::Exited)
@@ -139,6 +152,22 @@ fn as_static_pod(
     }
     if let Some(service) = service {
         pod.state_text += &format!("; {} is {}", service.name, service.state_text);
+        let is_retrying =
+            service.restart_count > Some(0) && service.state_text.starts_with("activating");
+        if !running.is_empty() && (service.state != ProcessState::Running || is_retrying) {
+            let has_failed = service.state != ProcessState::Exited
+                || service.exit_code.is_some_and(|it| (1..128).contains(&it));
+            pod.setup.failing_unit = Some(model::FailingUnit {
+                signature: service
+                    .log
+                    .value()
+                    .filter(|_| has_failed)
+                    .and_then(crash_signature)
+                    .map(|it| it.id.clone()),
+                name: service.name,
+                state_text: service.state_text,
+            });
+        }
     }
     pod
 }

@@ -41,13 +41,16 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
     let mut tail: WalTail = tail?;
     // If a forced start was interrupted, its removals are only in the log.
     let mut removed_members = Vec::from_iter(tail.removed_members.iter().copied().map(MemberId));
-    let mut members = Vec::new();
+    let (mut members, mut database_bytes, mut has_nospace_alarm) = (Vec::new(), None, false);
     if let Some(DatabaseState::Readable {
         members: stored,
         removed_members: ids,
         applied_index,
+        bytes,
+        has_nospace_alarm: alarm,
     }) = &database
     {
+        (database_bytes, has_nospace_alarm) = (Some(*bytes), *alarm);
         members.extend(stored.iter().cloned().filter_map(|it| {
             Some(model::ListedMember {
                 id: it
@@ -79,6 +82,8 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
         removed_members,
         is_database_read: matches!(database, Some(DatabaseState::Readable { .. })),
         is_database_damaged: database == Some(DatabaseState::Damaged),
+        database_bytes,
+        has_nospace_alarm,
         last_committed,
         is_in_leader_log: None,
         confirmed_by: None,

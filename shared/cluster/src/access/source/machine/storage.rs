@@ -255,6 +255,11 @@ pub(super) async fn locking_run(
         // Every health check runs this, so skip the cost of looking up a pod's or unit's mounts.
         ProcessKind::Pod | ProcessKind::LocalProcess => configured.to_owned(),
     };
+    // RKE2 and k3s have their whole data directory set aside, so the lock is beside it.
+    let data_dir = data_dir
+        .strip_suffix("/etcd")
+        .filter(|it| it.ends_with("/server/db"))
+        .unwrap_or(&data_dir);
     let path = format!("{data_dir}/{}", StorageFacts::LOCK_FILE);
     let text = machine.as_ref().read_text(&path).await.ok()?;
     let lock: Value = serde_json::from_str(&text).ok()?;

@@ -40,7 +40,10 @@ pub async fn survey(
     call_timeout: Duration,
 ) -> Survey {
     let has_failing_member = options.has_failing_member.clone();
-    let find_displaced = Box::pin(open_database::find_displaced(machine.as_ref()));
+    let find_displaced = Box::pin(open_database::find_displaced(
+        machine.as_ref(),
+        installation,
+    ));
     let (mut survey, host, displaced) = tokio::join!(
         find_processes(machine, installation, given_tls, options, call_timeout),
         async { host::read(machine.as_ref(), installation?).await },

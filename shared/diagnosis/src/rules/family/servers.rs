@@ -1,0 +1,150 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Rules for the RKE2 or k3s server that manages a member.
+
+use planner::Need;
+
+use super::{alarms, consistency, kubelet, kubernetes, process, quorum_loss};
+use crate::report::{Finding, Severity, Subject};
+use crate::rules::outage::hide_symptoms;
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
+
+pub(crate) const FAMILY: Family = Family {
+    name: "servers",
+    rules: &[FAILING, NEEDS_NODE],
+    check,
+};
+
+const FAILING: Rule = Rule {
+    id: "server-not-running",
+    title: "etcd runs, but its RKE2 server does not",
+    severity: Severity::Warning,
+    rank: rank::INDEPENDENT,
+    condition: "RKE2's unit is stopped or keeps failing, and its etcd pod has outlived it",
+    authority: "systemd",
+    meaning: "The node has no kubelet, so nothing restarts etcd or the API server.",
+    remedy: "Read its journal, correct the cause, and start the unit.",
+    reference: "docs/guides/services.md",
+};
+
+const NEEDS_NODE: Rule = Rule {
+    id: "access-needs-node",
+    title: "a kubeconfig alone does not reach the etcd of k3s",
+    severity: Severity::Warning,
+    rank: rank::INDEPENDENT,
+    condition: "only the Kubernetes API of a k3s cluster was reached",
+    authority: "k3s",
+    meaning: "k3s embeds etcd, so there is no pod to ask. This says nothing about the members.",
+    remedy: "This command reads the certificates with a temporary pod on one server. To create no \
+             pod, use `--ssh USER@SERVER` instead.",
+    reference: "docs/guides/services.md",
+};
+
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    findings.extend(view.members.iter().filter_map(|it| failing_unit(view, it)));
+}
+
+fn failing_unit(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let process = member.observed.process.as_ref()?;
+    let unit = process.setup.failing_unit.as_ref()?;
+    let journal = base::shell::join(["journalctl", "--lines", "100", "--unit", &unit.name]);
+    let mut finding = FAILING
+        .finding(member.subject(), "the unit is stopped or keeps failing")
+        .with_evidence(
+            format!("{} on {}", unit.name, process.seen_on),
+            &unit.state_text,
+        )
+        .with_command(planner::Command::read(
+            view.commands().on_member(member.observed, &journal),
+        ));
+    if let Some(signature) = unit
+        .signature
+        .as_ref()
+        .and_then(|id| etcd_logs::catalogue().ok()?.get(id))
+    {
+        finding.cause = format!(
+            "its journal reports that {} ({})",
+            signature.title, signature.id
+        );
+        finding.remedy.text = match signature.needs_new_data() {
+true => "That does not prove damage, because RKE2 reads a copy that it made while etcd was writing \
+                     (rke2#9785). Save a snapshot, and then restart the member.".to_owned(),
+false => signature.remedy.clone() };
+        if signature.needs_new_data() {
+            finding = finding
+                .with_command(view.commands().snapshot_command())
+                .with_commands(view.restart_command(member));
+        }
+    }
+    Some(finding)
+}
+
+/// Replaces what only follows from the missing access with what the API server knows.
+pub(crate) fn merge_missing_access(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    if !view.sees_only_k3s_api() {
+        return;
+    }
+    findings.retain(|it| matches!(it.subject, Subject::Node { .. }));
+    let mut finding = NEEDS_NODE.finding(
+        Subject::Access,
+        "the API server responds, but etcd's certificates are only on the servers",
+    );
+    for node in view.observation.kubernetes.iter().flat_map(|it| &it.nodes) {
+        let condition = node.etcd_condition.as_deref().unwrap_or("not set");
+        finding = finding.with_evidence(
+            format!("node {}", node.name),
+            format!("EtcdIsVoter is {condition}"),
+        );
+    }
+    let command = view
+        .commands()
+        .without_via("kubectl etcd-health", model::Via::Api);
+    findings.push(finding.with_command(planner::Command::check(format!(
+        "{command} --via api-helper"
+    ))));
+}
+
+/// Reports a full database as the cause of the servers' restarts.
+pub(crate) fn merge_full_database(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    let Some((restarted, remedy)) = view.larger_quota_plan() else {
+        return;
+    };
+    let cause = "the database reached the quota, and the servers keep restarting etcd until it accepts writes";
+    let mut finding = alarms::NOSPACE
+        .finding(Subject::Cluster, cause)
+        .needing(Need::Quota)
+        .with_rank(rank::ROOT);
+    finding.remedy = remedy;
+    for member in &restarted {
+        if let Some(text) = member.full_database_evidence() {
+            finding = finding.with_evidence(member.label(), text);
+        }
+    }
+    findings.retain(|it| it.id != alarms::NOSPACE.id);
+    findings.push(finding);
+    // The last three are log signatures.
+    let symptoms = [
+        quorum_loss::LOST.id,
+        consistency::NO_LEADER.id,
+        kubernetes::API_DOWN.id,
+        FAILING.id,
+        process::RESTARTED.id,
+        kubelet::STOPPED.id,
+        kubelet::PROBE.id,
+        "unlisted-fatal",
+        "alarm-raised",
+        "lease-lost",
+    ];
+    hide_symptoms(
+        findings,
+        |it| it.id == alarms::NOSPACE.id,
+        |it| {
+            let is_restarted = restarted
+                .iter()
+                .any(|member| member.subject() == it.subject);
+            let is_known = symptoms.contains(&it.id.as_str());
+            (it.subject == Subject::Cluster && is_known)
+                || (is_restarted && (is_known || (rank::SYMPTOM..rank::CAUSE).contains(&it.rank)))
+        },
+    );
+}

@@ -1,0 +1,327 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Faults that are particular to RKE2 and k3s. Both are STAND-INS that run a real etcd.
+
+use std::time::Duration;
+
+use lab::Style::{K3s, Rke2};
+use lab::{Output, PATIENCE, Scenarios, Style, Writers, until};
+use serde_json::Value;
+
+use crate::operator::{Operator, REPLACE};
+
+const REFUSED: i32 = 3;
+
+/// Waits until the report has this finding.
+fn report_with(operator: &Operator, id: &str) -> Value {
+    until(id, Duration::from_secs(60), || {
+        let report = operator.health();
+        match ids(&report).contains(&id) {
+            true => Ok(report),
+            false => Err(format!("{:#}", report["findings"])),
+        }
+    })
+    .unwrap()
+}
+
+fn ids(report: &Value) -> Vec<&str> {
+    report["findings"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .flat_map(|it| it["id"].as_str())
+        .collect()
+}
+
+fn run_printed(operator: &Operator, command: &str) {
+    match command.strip_prefix("kubectl etcd-replace ") {
+        Some(arguments) if arguments.starts_with("resume") => operator.replace(arguments, 0, &[]),
+        Some(arguments) => operator.replace(&format!("{arguments} --yes"), 0, &[]),
+        None => {
+            println!("$ {command}");
+            assert!(
+                operator
+                    .command("bash", "-c")
+                    .arg(command)
+                    .status()
+                    .unwrap()
+                    .success()
+            );
+        }
+    }
+}
+
+fn follow_plan(operator: &Operator, report: &Value) {
+    println!("{:?}\n{:#}", ids(report), report["plan"]);
+    for step in report["plan"]["steps"].as_array().unwrap() {
+        for command in step["commands"].as_array().unwrap() {
+            run_printed(operator, command.as_str().unwrap());
+        }
+    }
+    operator.lab.wait_healthy().unwrap();
+}
+
+fn probes_leave_no_false_evidence(operator: &Operator) {
+    for _ in 0..20 {
+        assert!(!ids(&operator.health()).contains(&"data-junk"));
+    }
+    operator.on_node(0, &crate::operator::health_binary(), "-o json");
+    let log = operator.shell(
+        1,
+        "journalctl -q -u k3s; cat /var/log/pods/*/etcd/* || true",
+    );
+    assert!(log.contains("etcd-version"));
+    assert_eq!(
+        log.lines()
+            .find(|it| it.contains("rejected connection") && it.contains("certificate")),
+        None
+    );
+    // An earlier release offered its client certificate to the peer port.
+    let tls = format!("{}/../../tls/etcd", operator.lab.style(1).data_dir());
+    operator.shell(1, &format!("cd {tls}; python3 -c \"import socket, ssl; c = ssl._create_unverified_context(certfile='client.crt', keyfile='client.key'); c.wrap_socket(socket.create_connection(('n2', 2380))).read()\" || true"));
+    operator.shell(
+        1,
+        "pkill -KILL -f '^(etcd|k3s server) --config'; systemctl kill -s KILL k3s || true",
+    );
+    let report = report_with(operator, "process-restarting");
+    assert!(
+        !report["findings"].to_string().contains("unknown authority"),
+        "{:#}",
+        report["findings"]
+    );
+    operator.lab.wait_healthy().unwrap();
+}
+
+#[test]
+fn rke2_is_diagnosed_and_removed() {
+    let operator = &Operator::new("rke2-faults", [Rke2; 3]);
+    let mut scenarios = Scenarios::default();
+    scenarios.run("probes", || probes_leave_no_false_evidence(operator));
+    scenarios.run("failing unit", || {
+operator.shell(1, "cd /var/lib/custom-rke2/server; mkdir cred; touch cred/passwd; systemctl restart rke2-server || true");
+let findings = operator.health()["findings"].to_string();
+operator.shell(1, "rm -r /var/lib/custom-rke2/server/cred; systemctl restart rke2-server");
+assert!(findings.contains("server-not-running") && findings.contains("newer-credentials"), "{findings}"); });
+    scenarios.run("ownership", || {
+        operator.shell(
+            2,
+            "cd /etc/rancher/rke2; mkdir -p config.yaml.d; touch config.yaml.d/50-rancher.yaml",
+        );
+        operator.replace(
+            "remove n3 --ssh n1 --even-if-healthy --dry-run",
+            REFUSED,
+            &["Delete its Machine"],
+        );
+        operator.replace(
+            "node n3 --ssh n1 --even-if-healthy --dry-run",
+            4,
+            &["Cluster API manages"],
+        );
+    });
+    operator.shell(2, "rm -r /etc/rancher/rke2/config.yaml.d");
+    scenarios.run("removal", || {
+        operator.shell(0, "pgrep -f ^kube-apiserver");
+        operator.replace(
+            "remove n1 --ssh n2 --even-if-healthy --yes",
+            0,
+            &["load balancer", "`server` setting of n"],
+        );
+        operator.shell(0, "! pgrep -f ^kube-apiserver");
+    });
+    scenarios.end();
+}
+
+#[test]
+fn k3s_is_diagnosed() {
+    let operator = &Operator::new("k3s-faults", [K3s; 3]);
+    let mut scenarios = Scenarios::default();
+    scenarios.run("probes", || probes_leave_no_false_evidence(operator));
+    scenarios.run("deleted data", || {
+        operator.lab.wait_healthy().unwrap();
+        operator.shell(0, &format!("rm {}/member/snap/db", K3s.data_dir()));
+        assert!(ids(&operator.health()).contains(&"data-displaced"));
+        operator.replace("defrag --ssh n2 --yes", REFUSED, &["deleted or moved"]);
+    });
+    scenarios.end();
+}
+
+/// Sets a quota of 4 MB in a drop-in file, which overrides `config.yaml`, and fills it through the first member.
+fn fill(operator: &Operator) {
+    for node in 0..3 {
+        operator.shell(node, "cd /etc/rancher/*; mkdir -p config.yaml.d; echo 'etcd-arg: [quota-backend-bytes=4000000, max-wals=7]' >config.yaml.d/60-own.yaml");
+    }
+    operator.replace("restart --ssh n1 --yes", 0, &[]);
+    let error = operator.lab.fill(0..20).unwrap_err().to_string();
+    assert!(error.contains("space exceeded"), "{error}");
+}
+
+fn cure_full_database(name: &str, style: Style) {
+    let operator = &Operator::new(name, [style; 3]);
+    fill(operator);
+    let report = until("the restarts", PATIENCE, || {
+        let report = operator.health();
+        (report["healthy_members"].as_array().unwrap().len() < 2)
+            .then_some(report)
+            .ok_or_else(String::new)
+    })
+    .unwrap();
+    assert_eq!(ids(&report)[0], "alarm-nospace", "{:#}", report["findings"]);
+    follow_plan(operator, &report);
+    operator.lab.fill(20..25).unwrap();
+    for node in 0..3 {
+        operator.shell(
+            node,
+            &format!(
+                "grep '\"max-wals\": 7' {}/config && systemctl start {}",
+                style.data_dir(),
+                style.unit()
+            ),
+        );
+    }
+}
+
+#[test]
+fn a_full_k3s_database_is_cured() {
+    cure_full_database("k3s-full", K3s);
+}
+
+#[test]
+fn a_full_rke2_database_is_cured() {
+    cure_full_database("rke2-full", Rke2);
+}
+
+/// Cuts the power of all servers at once, and damages the databases of the first two.
+fn lose_two_members(operator: &Operator) {
+    let lab = &operator.lab;
+    std::thread::scope(|scope| {
+        for node in 0..3 {
+            scope.spawn(move || {
+let damage = format!("dd if=/dev/urandom of={}/member/snap/db bs=8k count=1 conv=notrunc", lab.style(node).data_dir());
+operator.shell(node, &format!("pkill -STOP -f '^(etcd|k3s server) --config' || true; test {node} = 2 || {damage}"));
+lab.power_cycle(node).unwrap(); });
+        }
+    });
+    let report = report_with(operator, "quorum-lost");
+    assert!(
+        report["plan"].to_string().contains("recover --dry-run"),
+        "{:#}",
+        report["plan"]
+    );
+}
+
+/// Runs `recover` up to the manual restore, and returns its instructions.
+fn prepare_restore(operator: &Operator) -> String {
+    let etcd = operator.lab.node(0).folder().join("usr/lib/stand-in/etcd");
+    let output = Output::of(
+        operator
+            .command(REPLACE, "recover --ssh n3 --yes --etcd-binary")
+            .arg(etcd),
+    );
+    let text = output.stdout + &output.stderr;
+    println!("{text}");
+    assert!(
+        output.code == Some(REFUSED)
+            && text.contains("must now restore it")
+            && !text.contains(Style::TOKEN)
+    );
+    text
+}
+
+fn follow_restore_steps(operator: &Operator, text: &str) {
+    let (lab, mut node) = (&operator.lab, None);
+    for line in text.replace("&&\n", "&&").lines().map(str::trim) {
+        match line.strip_prefix("$ ") {
+            Some(command) if command.starts_with("sudo") => {
+                drop(operator.shell(node.unwrap(), command))
+            }
+            Some(resume) => {
+                operator.replace("rollback", REFUSED, &["too-late"]);
+                run_printed(operator, resume);
+            }
+            None => {
+                node = lab
+                    .nodes()
+                    .iter()
+                    .position(|it| line.contains(&format!("On {} ", it.address)))
+                    .or(node)
+            }
+        }
+    }
+    lab.wait_healthy().unwrap();
+    for node in 0..3 {
+        assert_eq!(
+            lab.member_list(node)
+                .unwrap()
+                .iter()
+                .filter(|it| !it.is_learner)
+                .count(),
+            3
+        );
+        let kept = format!(
+            "ls {}[.-][bo]*/member/snap/db >&2 && find /etc/systemd /var/lib -ignore_readdir_race -name '*kubectl-etcd*'",
+            lab.style(node).data_dir()
+        );
+        assert_eq!(operator.shell(node, &kept), "");
+    }
+}
+
+fn recover_acknowledged_writes(operator: &Operator) {
+    let lab = &operator.lab;
+    let urls = Vec::from_iter(lab.nodes().iter().map(|it| it.client_url()));
+    let writers = Writers::start(&urls, &lab.client_files(), 4, Duration::ZERO).unwrap();
+    std::thread::sleep(Duration::from_secs(1));
+    lose_two_members(operator);
+    let written = writers.stop();
+    operator.replace(
+        "recover --ssh n3 --yes",
+        REFUSED,
+        &["--etcd-binary", "curl"],
+    );
+    prepare_restore(operator);
+    operator.replace("rollback", 0, &["rolled back"]);
+    let steps = prepare_restore(operator);
+    operator.assert_start_is_blocked(2);
+    assert!(
+        operator.health()["plan"]["steps"][0]
+            .to_string()
+            .contains("etcd-replace resume")
+    );
+    operator.replace("resume", REFUSED, &["must now restore it"]);
+    follow_restore_steps(operator, &steps);
+    assert!(!written.acknowledged.is_empty());
+    for node in 0..3 {
+        assert_eq!(written.missing(lab.etcdctl(node)).unwrap(), [""; 0]);
+    }
+}
+
+/// The data directory is not the default one, and the first server has no token.
+#[test]
+fn rke2_is_recovered() {
+    let operator = &Operator::new("rke2-recover", [Rke2; 3]);
+    recover_acknowledged_writes(operator);
+}
+
+/// The second server has `server` as a flag. The second restore repeats the cluster id, and has an alarm.
+#[test]
+fn k3s_is_recovered_twice() {
+    let operator = &Operator::new("k3s-recover", [K3s; 3]);
+    let first = operator.lab.node(0).address;
+    operator.shell(1, &format!("sed -i 's|k3s server|& --server https://{first}:6443|' /etc/systemd/system/k3s.service; systemctl daemon-reload"));
+    recover_acknowledged_writes(operator);
+    fill(operator);
+    lose_two_members(operator);
+    operator.shell(2, "touch /etc/rancher/k3s/config.yaml.d/50-rancher.yaml");
+    operator.replace(
+        "recover --ssh n3 --yes",
+        REFUSED,
+        &["cluster's page in Rancher"],
+    );
+    operator.shell(2, "rm /etc/rancher/k3s/config.yaml.d/50-rancher.yaml");
+    follow_restore_steps(operator, &prepare_restore(operator));
+    operator
+        .lab
+        .etcdctl(0)
+        .args(["put", "after", "recovery"])
+        .ok()
+        .unwrap();
+}
