@@ -96,11 +96,8 @@ fn the_snapshot_can_stay_on_a_node() {
         site.user
             .replace(&format!("node n2 --yes --snapshot-on-node {directory}"))
     };
-    site.user.expect(
-        &replace("/absent"),
-        3,
-        &["is not the absolute path of a directory"],
-    );
+    site.user
+        .expect(&replace("/absent"), 3, &["is not an existing directory"]);
     site.user.expect(&replace("/run"), 3, &["is in memory"]);
     let text = site.user.expect(&replace("/var/lib"), 0, &[]);
     let name = text

@@ -97,6 +97,13 @@ impl Tally {
         self.add_lazily(key, key_usage, &|| Metadata::from_stored_value(value));
     }
 
+    /// Like [`Self::add`], for a key whose size is only the mean of its neighbors.
+    pub fn add_unranked(&mut self, key: &[u8], value: &[u8], key_usage: KeyUsage) {
+        let largest = std::mem::take(&mut self.largest);
+        self.add(key, value, key_usage);
+        self.largest = largest;
+    }
+
     /// Like [`Self::add`], for a value that is not in memory. Calls `decode` only for the keys that
     /// `Sums::add` picks, and for those that enter a ranking.
     pub(crate) fn add_lazily(

@@ -102,10 +102,10 @@ fn a_single_container_and_its_limits() {
 fn servers_with_the_same_ids_are_kept_apart() {
     let mut site = Engines::new("alike", 2);
     let engines = [0, 1].map(|node| format!("--docker-host {}", site.lab.node(node).docker_host()));
-    for node in 0..2 {
+    for (node, engine) in engines.iter().enumerate() {
         site.shell(node, "docker network create own; docker run -d --network own --name one -p 12379:2379 -v data:/data $IMAGE \
             etcd --data-dir /data --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://0.0.0.0:2379");
-        site.user.access.clone_from(&engines[node]);
+        site.user.access.clone_from(engine);
         wait_for(&site.user, "healthy", 1, "");
     }
     let user = &site.user;

@@ -68,11 +68,10 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         _ => expected.named.endpoints.clone(),
     };
     let manifest_folders = access.manifest_folders.clone();
-    let stall = Box::pin(
-        settings
-            .nodes
-            .wait_for_stall(settings.dial_timeout.min(settings.command_timeout) * 3 / 4),
-    );
+    let stall = Box::pin(settings.nodes.wait_for_stall(
+        settings.dial_timeout.min(settings.command_timeout) * 3 / 4,
+        settings.is_repair,
+    ));
     let has_stalled =
         match futures_util::future::select(Box::pin(collector.run(access)), stall).await {
             futures_util::future::Either::Left(_) => false,
@@ -82,7 +81,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
             }
         };
     if has_stalled && collector.has_timeout() {
-        return Err(ShownError::unknown("the ssh connections stalled, so the state of the members is unknown").with_hint("check your network connection, and try again. If it is only slow, raise `--dial-timeout`"));
+        return Err(ShownError::unknown("an ssh connection stalled, so the state of the members is unknown").with_hint("check your network connection, and try again. If it is only slow, raise `--dial-timeout`"));
     }
     settings.nodes.check_connections()?;
     neighbours::reject_separate_servers(&collector.processes)?;

@@ -32,7 +32,7 @@ const MIN_USED_BYTES: u64 = 4 << 20;
 /// etcd holds a whole response in memory, so these limit its load.
 const RUN_BYTES: u64 = 1 << 20;
 const CONCURRENT_RUNS: usize = 16;
-/// With more directories than this, a run can span several namespaces.
+/// With more directories than this, a run can span namespaces if its resource has over a tenth as many.
 const MAX_DIRECTORIES: usize = 1000;
 /// The keys with the most old revisions are measured singly, because their size is multiplied.
 const BUSIEST_KEYS: usize = 20;
@@ -80,11 +80,7 @@ pub(super) async fn count_keys(
     let used = used_bytes(report);
     let keys = list_keys(member, report, on_progress).await?;
     let runs = split_into_runs(&keys, used, &tally.borrow());
-    let sizes: Vec<u64> = stream::iter(&runs)
-        .map(|run| mean_value_bytes(length_client, run))
-        .buffered(CONCURRENT_RUNS)
-        .try_collect()
-        .await?;
+    let (runs, sizes): (Vec<_>, Vec<_>) = measure(length_client, runs).await?.into_iter().unzip();
     let examples = read_examples(member, length_client, &runs, &sizes).await;
     let mut tally = tally.borrow_mut();
     for (run, value_bytes) in runs.iter().zip(sizes) {
@@ -93,20 +89,52 @@ pub(super) async fn count_keys(
                 .get(&key.pair.key[..])
                 .or(examples.get(key.directory()))
                 .map_or(&[][..], Vec::as_slice);
-            tally.add(
-                &key.pair.key,
-                example,
-                key_usage(
-                    key.pair.key.len() as u64 + value_bytes,
-                    key.old_revisions,
-                    used,
-                ),
+            let usage = key_usage(
+                key.pair.key.len() as u64 + value_bytes,
+                key.old_revisions,
+                used,
             );
+            match run.len() {
+                1 => tally.add(&key.pair.key, example, usage),
+                _ => tally.add_unranked(&key.pair.key, example, usage),
+            }
         }
     }
     report.notes.push("The link is slow, so at most 2 MiB of stored values were read. Counts and the current size of each resource \
         are measured. Other sizes and the writers are estimates.".to_owned());
     Ok(())
+}
+
+/// Returns runs with their mean sizes. The heaviest are split again and again, which isolates large values.
+async fn measure<'k>(
+    client: &EtcdClient,
+    mut pending: Vec<&'k [Key]>,
+) -> Result<Vec<(&'k [Key], u64)>, ShownError> {
+    const PARTS: usize = 8;
+    let (mut measured, mut concurrency) = (Vec::new(), CONCURRENT_RUNS);
+    for splits_left in (0..=4).rev() {
+        let sizes: Vec<u64> = stream::iter(&pending)
+            .map(|run| mean_value_bytes(client, run))
+            .buffered(concurrency)
+            .try_collect()
+            .await?;
+        measured.extend(pending.drain(..).zip(sizes));
+        if splits_left > 0 {
+            // Half of the runs are chosen by their mean, so that some single keys are also found among equal sizes.
+            for by_mean in [false, true] {
+                measured
+                    .sort_by_key(|(run, mean)| mean * if by_mean { 1 } else { run.len() as u64 });
+                measured.reverse();
+                let heaviest = measured
+                    .extract_if(.., |(run, _)| run.len() > 1)
+                    .take(CONCURRENT_RUNS / 2);
+                pending.extend(heaviest.flat_map(|(run, _)| run.chunks(run.len().div_ceil(PARTS))));
+            }
+            concurrency = CONCURRENT_RUNS * PARTS;
+        }
+    }
+    measured.sort_by_key(|(run, _)| &run[0].pair.key);
+    Ok(measured)
 }
 
 async fn list_keys(
@@ -158,13 +186,23 @@ fn split_into_runs<'k>(keys: &'k [Key], used_bytes: u64, tally: &Tally) -> Vec<&
     let mut busiest = Vec::from_iter(keys.iter().filter(|it| it.old_revisions > 0));
     busiest.sort_by_key(|it| Reverse(it.old_revisions));
     let busiest = BTreeSet::from_iter(busiest.iter().take(BUSIEST_KEYS).map(|it| &it.pair.key));
-    let has_few_directories =
-        keys.chunk_by(|a, b| a.directory() == b.directory()).count() <= MAX_DIRECTORIES;
+    let mut directories = BTreeMap::<_, usize>::new();
+    for group in keys.chunk_by(|a, b| a.directory() == b.directory()) {
+        *directories
+            .entry(tally.resource_prefix(&group[0].pair.key))
+            .or_default() += 1;
+    }
+    let are_few = directories.values().sum::<usize>() <= MAX_DIRECTORIES;
+    let has_few_directories = |key: &Key| {
+        are_few
+            || directories.get(&tally.resource_prefix(&key.pair.key))
+                <= Some(&(MAX_DIRECTORIES / 10))
+    };
     let belong_together = |a: &Key, b: &Key| {
         !busiest.contains(&a.pair.key)
             && !busiest.contains(&b.pair.key)
             && tally.resource_prefix(&a.pair.key) == tally.resource_prefix(&b.pair.key)
-            && (!has_few_directories || a.directory() == b.directory())
+            && (a.directory() == b.directory() || !has_few_directories(a))
     };
     let length = (RUN_BYTES * keys.len() as u64 / used_bytes.max(1)).clamp(1, 500) as usize;
     keys.chunk_by(belong_together)

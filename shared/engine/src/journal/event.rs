@@ -19,6 +19,7 @@ pub struct Entry {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
+#[allow(clippy::large_enum_variant)] // A journal has a few dozen events.
 pub enum Event {
     /// The first event. Its fields are stored in [`Run`](super::Run), which describes them in full.
     Begun {

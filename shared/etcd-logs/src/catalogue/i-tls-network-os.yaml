@@ -535,7 +535,9 @@ signatures:
     texts:
       - text: "found invalid file under data directory"
         kind: zap-msg
-        except: [".kubectl-etcd-", '"filename":"config"', '"filename":"name"', '"filename": "config"', '"filename": "name"']
+        except: [".kubectl-etcd-"]
+        # RKE2 keeps these files there.
+        except_values: [config, name]
         in: "etcd 3.4.13 .. etcd 3.7.1"
 
   - id: flags

@@ -123,6 +123,9 @@ pub struct MessagePattern {
     /// Lines that contain one of these do not count.
     #[serde(default)]
     pub except: Vec<String>,
+    /// Lines with a field that equals one of these do not count.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub except_values: Vec<String>,
     /// Unless this list is empty, the line must be etcd's trace of a slow request, and the steps with these
     /// names must account for half of its time.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

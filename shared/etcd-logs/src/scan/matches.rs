@@ -72,6 +72,10 @@ fn is_excluded(text: &MessagePattern, record: &Record<'_>) -> bool {
     text.fatal_only && !record.header.is_fatal()
         || text.when_error.as_ref().is_some_and(lacks_error)
         || !text.except.is_empty() && has_one_of(&text.except)
+        || text
+            .except_values
+            .iter()
+            .any(|it| record.fields.iter().any(|(_, value)| value == it))
         || lacks_needed_word()
         || is_trace_of_other_steps()
 }

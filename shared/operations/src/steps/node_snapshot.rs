@@ -134,7 +134,7 @@ impl NodeEtcdctl {
             .filter(|_| directory.starts_with('/'));
         let real = real.ok_or_else(|| {
             format!(
-                "{directory:?} is not the absolute path of a directory on {}",
+                "{directory:?} is not an existing directory with an absolute path on {}",
                 self.machine.name()
             )
         })?;

@@ -240,6 +240,7 @@ async fn download(
             Err(Failure::Failed(error)) => error.message().to_owned(),
             result => return result,
         };
+        context.cluster.settings().nodes.check_connections()?;
         context.check_stop()?;
         context.note(&format!(
             "The snapshot is downloaded without compression: {reason}."

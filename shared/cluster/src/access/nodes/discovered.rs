@@ -114,22 +114,22 @@ impl DiscoveredNodes {
             .collect()
     }
 
-    /// Completes if no node answers for `limit`. A timeout during that time says nothing about a member.
-    pub(crate) async fn wait_for_stall(&self, limit: Duration) {
-        let machines = self.machines();
-        let remotes = Vec::from_iter(machines.iter().filter_map(|it| it.remote()));
-        while let Some(first) = remotes.first() {
+    /// Completes if a connection stalls for `limit`. A timeout during that time says nothing about a member.
+    /// A repair must go on when one node dies, so there it takes a stall of every connection.
+    pub(crate) async fn wait_for_stall(&self, limit: Duration, is_repair: bool) {
+        loop {
             tokio::time::sleep(limit / 4).await;
-            let any_answer =
-                futures_util::future::select_all(remotes.iter().map(|it| Box::pin(it.ping())));
-            if tokio::time::timeout(limit + first.round_trip(), any_answer)
-                .await
-                .is_err()
-            {
+            let machines = self.machines();
+            let pings = machines
+                .iter()
+                .filter_map(|it| it.remote())
+                .map(|it| tokio::time::timeout(limit + it.round_trip(), it.ping()));
+            let results = futures_util::future::join_all(pings).await;
+            let stalled = results.iter().filter(|it| it.is_err()).count();
+            if stalled > 0 && (!is_repair || stalled == results.len()) {
                 return;
             }
         }
-        std::future::pending().await
     }
 
     /// Measures a slow link if the database is so large that a plan should estimate its download.

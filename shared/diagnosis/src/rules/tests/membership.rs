@@ -404,3 +404,34 @@ fn the_first_member_of_an_unfinished_recovery_is_not_a_healthy_cluster() {
         .flat_map(|it| &it.remedy.commands);
     assert!(commands.any(|it| it.contains(&format!("resume {run}"))));
 }
+
+#[test]
+fn a_kubeconfig_of_k3s_gives_no_finding_about_the_cluster() {
+    let mut observation: model::Observation =
+        serde_json::from_str(include_str!("kubeadm-not-ready.json")).unwrap();
+    (observation.access.via, observation.access.distribution) =
+        (model::Via::Api, Some(model::Distribution::K3s));
+    let kubernetes = observation.kubernetes.as_mut().unwrap();
+    kubernetes.etcd.as_mut().unwrap().distribution = Some(model::Distribution::K3s);
+    for node in &mut kubernetes.nodes {
+        (node.ready, node.etcd_condition) = (Some(true), Some("True: a voter".to_owned()));
+    }
+    for member in &mut observation.members {
+        *member = model::MemberObservation {
+            endpoint: member.endpoint.take(),
+            status: model::Probe::failed(model::ProbeErrorKind::ClientCertificate, "rejected"),
+            ..Default::default()
+        };
+    }
+    let blockers = crate::view::ClusterView::new(&observation).defrag_blockers();
+    assert_eq!(blockers[0].id, planner::RefusalId::NodeUnreachable);
+    let report = crate::rules::assess(observation);
+    let [finding] = &report.findings[..] else {
+        panic!("{:#?}", report.findings)
+    };
+    assert_eq!(
+        (finding.id.as_str(), finding.evidence[0].text.as_str()),
+        ("access-needs-node", "EtcdIsVoter is True: a voter")
+    );
+    assert!(finding.remedy.commands[0].ends_with("--via api-helper"));
+}
