@@ -277,6 +277,26 @@ signatures:
       - text: "bucket {bucket:word} does not exist"
         kind: capnslog
         fatal_only: true
+      - text: "failed to unmarshal 'authpb.Role'"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+      - text: "failed to unmarshal 'authpb.User'"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+      - text: "Cannot unmarshal confState json retrieved from the backend"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+      - text: "couldn't read members from backend"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+      - text: "failed to unmarshal downgrade information"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+      - text: "failed to tombstone an existing key"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+      - text: "panic: lease ID must be 8-byte"
+        kind: plain
 
   - id: db-crash
     severity: fatal
@@ -355,8 +375,8 @@ signatures:
     title: "a database transaction could not be committed"
     cause: "a database transaction failed: {reason}"
     meaning: >-
-      bbolt could not begin or commit a transaction, and etcd exited. The usual cause is a full
-      or failing disk.
+      bbolt could not begin, write or commit a transaction, and etcd exited. The usual cause is a
+      full or failing disk.
     remedy: >-
       Repair the disk or free space. If the database does not open
       afterwards, replace the member.
@@ -380,6 +400,54 @@ signatures:
       - text: "failed to begin tx"
         kind: zap-msg
         in: "etcd 3.4.13 .. etcd 3.7.1"
+        wrapper: true
+      - text: "failed to create a bucket"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to delete a bucket"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to write to a bucket"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to delete a key"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+
+  - id: defrag-crash
+    severity: fatal
+    rank: 14
+    origin: other
+    title: "etcd exited during a defragmentation"
+    meaning: >-
+      A defragmentation copies the database to a new file, which then replaces the old one. etcd
+      crashed while copying, or could not exchange the files.
+    remedy: >-
+      Check the disk for errors and for room for a second copy of the database, then start the
+      member again. Check its data directory before you defragment any other member.
+    explained_by: [disk-full, disk-ro, perm]
+    references:
+      - "etcd backend/backend.go"
+    texts:
+      - text: "unexpected panic during defrag"
+        kind: zap-msg
+        in: "etcd 3.6.4 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to close database"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to close tmp database"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to rename tmp database"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
         wrapper: true
 
   - id: db-flock

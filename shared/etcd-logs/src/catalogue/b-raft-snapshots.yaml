@@ -108,13 +108,13 @@ signatures:
     origin: data
     title: "the member could not recover from its raft snapshot"
     meaning: >-
-      etcd panicked while loading the raft snapshot at startup. The error gives the cause, often a
-      missing .snap.db.
+      etcd panicked while loading a raft snapshot, at startup or after the leader sent one. The
+      error gives the cause, often a missing .snap.db.
     remedy: >-
       Replace this member while the others have quorum. If there is no quorum, use
       `kubectl etcd-replace recover` instead.
     command: "kubectl etcd-replace node {member}"
-    explained_by: [snap-db-missing, snap-corrupt, disk-ro, perm]
+    explained_by: [snap-db-missing, snap-corrupt, disk-full, disk-ro, perm]
     references:
       - "etcd#11949"
       - "etcd etcdserver/bootstrap.go"
@@ -135,6 +135,64 @@ signatures:
         kind: zap-msg
         in: "etcd 3.4.13 .. etcd 3.6.14"
         wrapper: true
+      - text: "failed to open snapshot backend"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to restore mvcc store"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to restore alarm store"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to restore v2 store"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+
+  - id: snap-save
+    severity: fatal
+    rank: 14
+    origin: other
+    title: "the snapshot directory cannot be written"
+    meaning: >-
+      etcd could not create member/snap, save a raft snapshot in it or remove an old one, and it
+      exited.
+    remedy: >-
+      Check the data volume for free space, I/O errors and permissions, then start the member
+      again.
+    explained_by: [disk-full, disk-ro, perm]
+    references:
+      - "etcd etcdserver/raft.go"
+      - "etcd etcdserver/server.go"
+    texts:
+      - text: "failed to create snapshot directory"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to save Raft snapshot"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to sync Raft snapshot"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to purge snap db file"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to purge snap file"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to save snapshot"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+        fatal_only: true
 
   - id: snap-index
     severity: fatal

@@ -228,3 +228,39 @@ signatures:
       - text: "failed to create WAL"
         kind: zap-msg
         wrapper: true
+      - text: "failed to save hard state and entries"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to release Raft wal"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to release wal"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to rename WAL during cleanup"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+
+  - id: data-dir-gone
+    severity: fatal
+    rank: 13
+    origin: other
+    title: "the data directory was moved or deleted while etcd was running"
+    meaning: >-
+      etcd keeps working with its open files after their directory is gone. It exits when it next
+      lists that directory or creates a file in it.
+    remedy: >-
+      Stop etcd so that it does not start with an empty directory. If the data was moved or its
+      volume unmounted, put it back. If it is lost, replace this member while the others have
+      quorum.
+    references:
+      - "etcd etcdserver/server.go"
+    texts:
+      - text: "/member/{file:word}: no such file or directory"
+        kind: os
+        fatal_only: true
+        needs: ["failed to purge", "failed to save", "raft save", "save snapshot error"]

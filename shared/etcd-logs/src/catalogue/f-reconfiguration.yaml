@@ -197,6 +197,30 @@ signatures:
         kind: any
         in: "etcd 3.4.13 .. etcd 3.7.1"
 
+  - id: confchange-rejected
+    severity: refused
+    rank: 77
+    origin: other
+    title: "this member rejected a membership change"
+    meaning: >-
+      Each member checks a committed membership change against its own member list. If all reject
+      it, the request was invalid and nothing changed. If only some do, their lists differ, for
+      example because etcd 3.5 did not store the promotion of a learner.
+    remedy: >-
+      Compare `etcdctl member list` on every member, including who is a learner. If the lists
+      agree, only the request failed. If one differs, replace that member while the others have
+      quorum.
+    cause: "this member rejected a membership change: {reason}"
+    references:
+      - "etcd#20793"
+      - "etcd etcdserver/server.go"
+    texts:
+      # `true` is the value of shouldApplyV3, which is false while a member replays its log.
+      - text: "Validation on configuration change failed"
+        kind: zap-msg
+        in: "etcd 3.5.24 .. etcd 3.6.14"
+        needs: ["true"]
+
   - id: learner-toomany-boot
     severity: fatal
     rank: 18

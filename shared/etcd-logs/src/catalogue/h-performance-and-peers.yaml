@@ -490,6 +490,9 @@ signatures:
         in: "etcd 3.4.13 .. etcd 3.7.1"
       - text: "too many open files"
         kind: os
+      - text: "file descriptor limit of etcd process is too low; please set higher"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
 
   - id: oom
     severity: fatal

@@ -264,6 +264,14 @@ signatures:
         kind: any
       - text: "KeyFile and CertFile must both be present"
         kind: any
+      - text: "failed to get peer self-signed certs"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
+      - text: "failed to get client self-signed certs"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
 
   - id: flag-file
     severity: fatal
@@ -408,6 +416,23 @@ signatures:
         kind: os
       - text: "proxyconnect tcp:"
         kind: os
+      # When a proxy refuses CONNECT, Go's error is only the text of the HTTP status.
+      - text: "prober detected unhealthy status"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        needs: ["Forbidden", "Proxy Authentication Required"]
+      - text: "failed to reach the peer URL"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        needs: ["Forbidden", "Proxy Authentication Required"]
+      - text: "failed to get cluster response"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        needs: ["Forbidden", "Proxy Authentication Required"]
+      - text: "peer became inactive (message send to peer failed)"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        needs: ["Forbidden", "Proxy Authentication Required"]
 
   - id: bind
     severity: fatal
@@ -500,6 +525,25 @@ signatures:
       - text: "operation not permitted"
         kind: os
         needs: ["/member/", "/member:"]
+
+  - id: data-dir-unusable
+    severity: fatal
+    rank: 33
+    origin: node
+    title: "the data directory cannot be listed"
+    meaning: >-
+      etcd lists its data directory before it starts. This fails if the path is a file or its
+      mount is broken.
+    remedy: >-
+      Check that --data-dir names a directory and that its volume is mounted and readable.
+    cause: "the data directory cannot be listed: {reason}"
+    references:
+      - "etcd etcdmain/etcd.go"
+    texts:
+      - text: "failed to list data directory"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+        wrapper: true
 
   - id: env-unknown
     severity: info

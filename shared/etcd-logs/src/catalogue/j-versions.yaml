@@ -30,6 +30,28 @@ signatures:
         kind: zap-msg
         in: "etcd 3.5.33 .. etcd 3.5.33"
 
+  - id: downgrade-stuck
+    severity: warning
+    rank: 80
+    origin: other
+    title: "the requested downgrade cannot proceed"
+    meaning: >-
+      A downgrade is enabled, but its target is not one minor version below the cluster or its
+      oldest member.
+    remedy: >-
+      Compare the versions of all members with the target in the message. Cancel the downgrade,
+      and enable it again once all members run the same minor version.
+    repeats_seconds: 30
+    references:
+      - "etcd version/monitor.go"
+    texts:
+      - text: "Cannot downgrade from cluster-version to downgrade-target"
+        kind: zap-msg
+        in: "etcd 3.6.4 .. etcd 3.6.14"
+      - text: "Cannot downgrade from minimal-server-version to downgrade-target"
+        kind: zap-msg
+        in: "etcd 3.6.4 .. etcd 3.6.14"
+
   - id: ver-remote
     severity: fatal
     rank: 19
@@ -54,6 +76,25 @@ signatures:
       - text: "the running cluster version({remote:word}) is higher than the maximum cluster version({maximum:word}) supported"
         kind: capnslog
         in: "etcd 3.4.13 .. etcd 3.4.45"
+
+  - id: ver-peer
+    severity: error
+    rank: 46
+    origin: other
+    title: "a peer rejects the etcd version of this member"
+    meaning: >-
+      The peer ignores this member's raft messages, because one of the two is older than the other
+      supports.
+    remedy: >-
+      Compare the etcd versions of both members. Run the same minor version as the cluster on
+      both.
+    over_when: [ready, peer]
+    references:
+      - "etcd rafthttp/util.go"
+    texts:
+      - text: "request sent was ignored by peer"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
 
   - id: ver-leader
     severity: warning
@@ -139,6 +180,23 @@ signatures:
         kind: zap-msg
         in: "etcd 3.6.14 .. etcd 3.7.1"
 
+  - id: member-and-proxy
+    severity: fatal
+    rank: 18
+    origin: node
+    title: "the data directory has both a member and a proxy subdirectory"
+    meaning: >-
+      The directory was used by a member and by a v2 proxy, so etcd cannot tell which to start.
+    remedy: >-
+      To run the member, move the proxy subdirectory out of the data directory. Leave the member
+      subdirectory in place.
+    references:
+      - "etcd etcdmain/etcd.go"
+    texts:
+      - text: "invalid datadir; both member and proxy directories exist"
+        kind: zap-msg
+        in: "etcd 3.5.0 .. etcd 3.6.14"
+
   - id: v2v3-members
     severity: fatal
     rank: 48
@@ -163,6 +221,29 @@ signatures:
         kind: zap-msg
         in: "etcd 3.5.33 .. etcd 3.6.14"
 
+  - id: zombie-members
+    severity: warning
+    rank: 80
+    origin: other
+    title: "the database lists a removed member, which an upgrade to 3.6 would bring back"
+    meaning: >-
+      etcd 3.5 reads its member list from the v2 store, and 3.6 reads it from the database. A
+      member that is only in the database reappears after the upgrade and can cost the cluster its
+      quorum.
+    remedy: >-
+      Do not upgrade to 3.6 yet. First update every member to 3.5.26 or later, which removes such
+      entries.
+    persists: true
+    references:
+      - "etcd#20967"
+      - "etcd membership/cluster.go"
+    texts:
+      # A healthy 3.6 member logs similar words at level info if a member joined after its last snapshot.
+      - text: "Failed to sync learner promotion for v3store"
+        kind: zap-msg
+        in: "etcd 3.5.24 .. etcd 3.5.33"
+        needs: ["only in v3store"]
+
   - id: schema
     severity: fatal
     rank: 18
@@ -182,6 +263,24 @@ signatures:
       - text: "Failed to validate schema"
         kind: zap-msg
         in: "etcd 3.6.14 .. etcd 3.7.1"
+
+  - id: db-tx-closed
+    severity: fatal
+    rank: 14
+    origin: other
+    title: "etcd used a database transaction that it had closed"
+    meaning: >-
+      This is a defect in etcd and does not show that the database is damaged. etcd 3.5.0 and
+      3.5.1 panic like this when they recover the database from a snapshot at startup.
+    remedy: >-
+      Start the member again. Then update etcd to the latest patch release, one member at a time.
+    explained_by: [disk-full, disk-ro]
+    references:
+      - "etcd#13494"
+      - "etcd#13501"
+    texts:
+      - text: "panic: assertion failed: tx closed"
+        kind: plain
 
   - id: confstate-missing
     severity: warning

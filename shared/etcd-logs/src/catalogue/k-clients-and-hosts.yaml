@@ -98,6 +98,27 @@ signatures:
         kind: plain
         needs: ["deadline exceeded", "connection refused"]
 
+  - id: startup-defrag-timeout
+    severity: error
+    rank: 53
+    origin: other
+    title: "the server cannot start, because defragmenting etcd takes too long"
+    meaning: >-
+      k3s and RKE2 defragment etcd at every start. Older releases allow 30 seconds and then begin
+      again, so a large database on a slow disk never finishes in time.
+    remedy: >-
+      Upgrade k3s or RKE2 to a release without the 30 s limit. Until then, stop other work on the
+      disk or use a faster one.
+    over_when: [datastore]
+    references:
+      - "k3s-io/k3s#11241"
+      - "k3s-io/k3s#11164"
+      - "k3s pkg/etcd/etcd.go"
+    texts:
+      - text: "failed to defragment etcd database: "
+        kind: plain
+        needs: ["deadline exceeded"]
+
   - id: dir-not-empty
     severity: error
     rank: 53
