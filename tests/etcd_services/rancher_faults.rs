@@ -108,7 +108,7 @@ assert!(findings.contains("server-not-running") && findings.contains("newer-cred
             "cd /etc/rancher/rke2; mkdir -p config.yaml.d; touch config.yaml.d/50-rancher.yaml",
         );
         operator.replace(
-            "remove n3 --ssh n1 --even-if-healthy --dry-run",
+            "remove n3 --ssh n1 --dry-run",
             REFUSED,
             &["Delete its Machine"],
         );
@@ -122,7 +122,7 @@ assert!(findings.contains("server-not-running") && findings.contains("newer-cred
     scenarios.run("removal", || {
         operator.shell(0, "pgrep -f ^kube-apiserver");
         operator.replace(
-            "remove n1 --ssh n2 --even-if-healthy --yes",
+            "remove n1 --ssh n2 --yes",
             0,
             &["load balancer", "`server` setting of n"],
         );
@@ -145,13 +145,13 @@ fn k3s_is_diagnosed() {
     scenarios.end();
 }
 
-/// Sets a quota of 4 MB in a drop-in file, which overrides `config.yaml`, and fills it through the first member.
+/// Sets a quota of 20 MB in a drop-in file, which overrides `config.yaml`, and fills it through the first member.
 fn fill(operator: &Operator) {
     for node in 0..3 {
-        operator.shell(node, "cd /etc/rancher/*; mkdir -p config.yaml.d; echo 'etcd-arg: [quota-backend-bytes=4000000, max-wals=7]' >config.yaml.d/60-own.yaml");
+        operator.shell(node, "cd /etc/rancher/*; mkdir -p config.yaml.d; echo 'etcd-arg: [quota-backend-bytes=20000000, max-wals=7]' >config.yaml.d/60-own.yaml");
     }
     operator.replace("restart --ssh n1 --yes", 0, &[]);
-    let error = operator.lab.fill(0..20).unwrap_err().to_string();
+    let error = operator.lab.fill(0..30).unwrap_err().to_string();
     assert!(error.contains("space exceeded"), "{error}");
 }
 
@@ -167,7 +167,7 @@ fn cure_full_database(name: &str, style: Style) {
     .unwrap();
     assert_eq!(ids(&report)[0], "alarm-nospace", "{:#}", report["findings"]);
     follow_plan(operator, &report);
-    operator.lab.fill(20..25).unwrap();
+    operator.lab.fill(30..35).unwrap();
     for node in 0..3 {
         operator.shell(
             node,

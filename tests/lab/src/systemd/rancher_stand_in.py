@@ -17,7 +17,7 @@ HOST = socket.gethostname()
 
 
 def fatal(message):
-    print(f'level=fatal msg="{message}"', flush=True)
+    print(time.strftime('time="%Y-%m-%dT%H:%M:%SZ"', time.gmtime()), f'level=fatal msg="{message}"', flush=True)
     os._exit(1)
 
 

@@ -91,7 +91,17 @@ fn has_logged(process: &ProcessObservation, text: &str) -> bool {
 
 /// Whether the process is down or restarting, or has logged denied access or a full disk.
 pub(super) fn may_have_fault(process: &ProcessObservation) -> bool {
-    process.state != ProcessState::Running
+    // The settings of RKE2 and k3s name no peers, so only its files show whom a starting server waits for.
+    let is_server = process.host.as_ref().is_some_and(|it| it.server.is_some());
+    let mut last_lines = process
+        .log
+        .value()
+        .into_iter()
+        .flat_map(|log| log.lines.iter().rev().take(30));
+    (is_server
+        && (process.state_text.contains("activating")
+            || last_lines.any(|it| it.contains("MsgPreVote request"))))
+        || process.state != ProcessState::Running
         || process.has_just_restarted(jiff::Timestamp::now())
         || has_logged(process, "permission denied")
         || has_logged(process, "no space left")
