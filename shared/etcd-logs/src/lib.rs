@@ -41,7 +41,7 @@ pub use error::{LogError, MAX_MEMBERS};
 pub use explain::{catalogue_markdown, explain, explain_list, wrap};
 pub use line::{Format, Level, LogLine, Wrapper, redact_setting, sanitize};
 pub use matching::{Pattern, PatternError};
-pub use saved::{BlockFilter, LogFile, MemberLog, SavedLogs};
+pub use saved::{BlockFilter, LogFile, MemberLog, SavedLogs, Section};
 pub use scan::{
     Evidence, ExitReporter, Failure, Hit, Identity, LogStats, PanicTrace, RunSummary, Scan,
 };

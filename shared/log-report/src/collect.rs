@@ -10,10 +10,11 @@ use std::path::{Path, PathBuf};
 use archive::{Stream, Visitor};
 use base::error::{Explain as _, ShownError};
 use diagnosis::saved::EtcdctlOutput;
+use etcd_logs::Section;
 use etcd_logs::{LogError, LogFile, SavedLogs, Verdict, catalogue, sanitize};
 
 use crate::etcdctl;
-use crate::layouts::{BundleFileKind, SEARCHED_PATHS_HINT, classify, is_about_etcd, platform};
+use crate::layouts::{BundleFileKind, SEARCHED_PATHS_HINT, classify, classify_contents, platform};
 use crate::report::Report;
 
 const MAX_FILES: usize = 1000;
@@ -40,7 +41,7 @@ pub fn diagnose(inputs: &[PathBuf], warn: &dyn Fn(&str)) -> Result<Report, Shown
             has_several_inputs: inputs.len() > 1,
             is_bundle: true,
             logs: SavedLogs::new(catalogue),
-            system_logs: SavedLogs::new(catalogue),
+
             outputs: &mut outputs,
             unread: &mut unread,
             etcd_file_count: 0,
@@ -52,9 +53,7 @@ pub fn diagnose(inputs: &[PathBuf], warn: &dyn Fn(&str)) -> Result<Report, Shown
             empty_bundles.push(format!("{:?}", collector.name));
         }
         has_bundle |= collector.is_bundle;
-        if !collector.logs.has_member_log() {
-            logs.extend(collector.system_logs);
-        }
+
         logs.extend(collector.logs);
     }
     let mut members = logs.diagnose()?;
@@ -65,7 +64,10 @@ pub fn diagnose(inputs: &[PathBuf], warn: &dyn Fn(&str)) -> Result<Report, Shown
         });
     }
     if !empty_bundles.is_empty() {
-        let message = format!("found no etcd logs in {}", empty_bundles.join(", "));
+        let message = format!(
+            "found no etcd logs in {}, and no other evidence about etcd",
+            empty_bundles.join(", ")
+        );
         if members.is_empty() && outputs.is_empty() {
             let error = ShownError::unknown(message);
             let with_causes = unread.iter().fold(error, ShownError::caused_by);
@@ -95,8 +97,7 @@ struct Collector<'a> {
     /// This is true until `Visitor::file` learns that the argument is a single file.
     is_bundle: bool,
     logs: SavedLogs<'static>,
-    /// The logs of whole nodes, which are used only if etcd has no log of its own.
-    system_logs: SavedLogs<'static>,
+
     /// etcdctl's output, by the directory that it was saved in.
     outputs: &'a mut BTreeMap<String, EtcdctlOutput>,
     /// The files that could not be read, each with the reason.
@@ -169,6 +170,11 @@ impl Collector<'_> {
                 _ => None,
             },
             platform: platform(&name),
+            section: match kind {
+                BundleFileKind::SystemLog => Section::System,
+                BundleFileKind::OtherEtcd(pod) => Section::OtherEtcd(pod.to_owned()),
+                _ => Section::Unknown,
+            },
         };
         let mut output = None;
         // `logs.read` calls this closure on the first and last block. It moves etcdctl's results to
@@ -182,12 +188,7 @@ impl Collector<'_> {
             // Results in a service's log are ignored, because they can be old output of a startup script.
             _ => None,
         };
-        let logs = if kind == BundleFileKind::SystemLog {
-            &mut self.system_logs
-        } else {
-            &mut self.logs
-        };
-        let result = logs.read(file, contents, &mut take_etcdctl_results);
+        let result = self.logs.read(file, contents, &mut take_etcdctl_results);
         let Some(output) = output else {
             return result;
         };
@@ -239,7 +240,12 @@ impl Visitor for Collector<'_> {
             return self.record_unreadable_file(path, reason);
         }
         let is_unknown = kind == BundleFileKind::Unknown;
-        if !self.wants(path) || (is_unknown && !is_about_etcd(contents.peek())) {
+        let kind = if is_unknown {
+            classify_contents(contents.peek())
+        } else {
+            kind
+        };
+        if !self.wants(path) || kind == BundleFileKind::Unrelated {
             return;
         }
         match self.read(path, kind, contents) {

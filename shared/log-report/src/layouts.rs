@@ -7,6 +7,7 @@
 //! siderolabs/go-talos-support, and `etcd.py`, `crio.py` and `plugins/__init__.py` in sosreport/sos.
 
 use etcd_logs::Platform;
+use etcd_logs::Section;
 use memchr::memmem;
 
 use crate::etcdctl::may_be_etcdctl_output;
@@ -59,6 +60,8 @@ pub(crate) enum BundleFileKind<'p> {
     Etcdctl,
     /// The log of a whole node. It is used only if etcd has no log of its own.
     SystemLog,
+    /// The log of an application's etcd, with its pod.
+    OtherEtcd(&'p str),
     /// Only the contents can show what it is.
     Unknown,
     Unrelated,
@@ -120,8 +123,35 @@ pub(crate) fn classify(path: &str) -> BundleFileKind<'_> {
         {
             BundleFileKind::Log(name.split('_').nth(1))
         }
+        // The kubelet's links, which kind exports, are named POD_NAMESPACE_CONTAINER-ID.log.
+        [.., "containers"]
+            if name.matches('_').count() == 2
+                && name.ends_with(".log")
+                && !name.contains("_logs") =>
+        {
+            let mut parts = name.rsplit_once('-').map_or(*name, |(it, _)| it).split('_');
+            let [pod, namespace, container] = [(); 3].map(|()| parts.next().unwrap_or_default());
+            container_kind(namespace, pod, container)
+        }
+        [.., "pods", pod, container]
+            if pod.matches('_').count() == 2 && !directories.contains(&"log") =>
+        {
+            let mut parts = pod.split('_');
+            let [namespace, pod] = [(); 2].map(|()| parts.next().unwrap_or_default());
+            container_kind(namespace, pod, container)
+        }
         [.., "sos_commands" | "sos_strings", "logs"] => BundleFileKind::SystemLog,
-        _ if name_starts_with(&["syslog", "messages", "dmesg.log"]) => BundleFileKind::SystemLog,
+        _ if name_starts_with(&[
+            "syslog",
+            "messages",
+            "dmesg",
+            "journal.log",
+            "kubelet.log",
+            "kube-apiserver",
+        ]) =>
+        {
+            BundleFileKind::SystemLog
+        }
         // Any container's log may be etcd's, so check its contents even in an excluded directory.
         _ if name_starts_with(&["crictl_logs", "podman_logs", "docker_logs"]) => {
             BundleFileKind::Unknown
@@ -136,14 +166,23 @@ pub(crate) fn classify(path: &str) -> BundleFileKind<'_> {
     }
 }
 
+fn container_kind<'p>(namespace: &str, pod: &'p str, container: &str) -> BundleFileKind<'p> {
+    match Section::of_container(namespace, pod, container) {
+        Section::Etcd(_) => BundleFileKind::Log(Some(pod)),
+        Section::OtherEtcd(_) => BundleFileKind::OtherEtcd(pod),
+        Section::System => BundleFileKind::SystemLog,
+        _ => BundleFileKind::Unrelated,
+    }
+}
+
 /// Returns the platform if the path shows it. Only the layout of Talos is recognized.
 pub(crate) fn platform(path: &str) -> Option<Platform> {
     path.contains("service-logs/etcd.log")
         .then_some(Platform::Talos)
 }
 
-/// Whether the start of a file has text that only an etcd server or etcdctl writes.
-pub(crate) fn is_about_etcd(start: &[u8]) -> bool {
+/// Looks at the start of a file for text that only an etcd server, etcdctl or a dump of several logs has.
+pub(crate) fn classify_contents(start: &[u8]) -> BundleFileKind<'static> {
     const MARKERS: &[&str] = &[
         "etcdmain",
         "etcdserver/",
@@ -161,6 +200,10 @@ pub(crate) fn is_about_etcd(start: &[u8]) -> bool {
         "go.etcd.io/bbolt",
         "Starting k3s v",
         "Starting rke2 v",
+        "==== START logs for container ",
+        "\"kind\": \"NodeList\"",
+        "==> Audit <==",
+        "==> container status <==",
     ];
     // FF FE and FE FF are the byte order marks of UTF-16. Without its zero bytes, it has the same markers.
     let without_zeros: Vec<u8>;
@@ -171,8 +214,14 @@ pub(crate) fn is_about_etcd(start: &[u8]) -> bool {
         }
         _ => start,
     };
-    MARKERS
+    if MARKERS
         .iter()
         .any(|marker| memmem::find(text, marker.as_bytes()).is_some())
-        || may_be_etcdctl_output(text)
+    {
+        BundleFileKind::Unknown
+    } else if may_be_etcdctl_output(text) {
+        BundleFileKind::Etcdctl
+    } else {
+        BundleFileKind::Unrelated
+    }
 }

@@ -16,6 +16,7 @@ use etcd_files::{FileSource, Source as _};
 
 use crate::metadata::Metadata;
 use crate::report::Report;
+use crate::report::{Cause, Conclusion};
 use crate::revisions;
 use crate::tally::Tally;
 
@@ -42,6 +43,42 @@ pub fn read_file(path: &Path, quota_bytes: Option<u64>) -> Result<Report, ShownE
             quote(&name)
         ))
     })
+}
+
+/// Like [`read_file`], and also checks the file as `db` does. `name` is the path that the user gave.
+pub fn read_and_check_file(path: &Path, name: &str) -> Result<Report, ShownError> {
+    let find_damage = || {
+        let database = find_files(path, None).ok()?.database?;
+        let file = FileSource::open(&database).ok()?;
+        let report =
+            etcd_files::check_file(&database, etcd_files::CheckOptions::default(), &|_| {}).ok()?;
+        // A database that etcd is writing to can look damaged.
+        Some(etcd_files::DatabaseSummary::from(&report))
+            .filter(|it| !it.is_sound && file.has_changed().is_ok_and(|it| !it))
+    };
+    let (report, damage) = std::thread::scope(|scope| {
+        let check = scope.spawn(find_damage);
+        (read_file(path, None), check.join().unwrap_or_default())
+    });
+    let mut report = report?;
+    if let Some(damage) = damage {
+        let problem = match damage
+            .fault_kinds
+            .iter()
+            .all(|it| it.contains("checksum") || it.contains("trailer"))
+        {
+            true => "has a wrong checksum",
+            false => "is damaged",
+        };
+        report.other_conclusions.clear();
+        report.conclusion = Conclusion {
+            kind: Cause::Damaged,
+            text: format!("The file {problem}, so these figures may be incomplete or wrong."),
+            commands: vec![format!("kubectl etcd-health db {}", quote(name))],
+            delete: Vec::new(),
+        };
+    }
+    Ok(report)
 }
 
 /// Completes `report` with the usage of the file's keys. All buckets are walked, not only `key`,

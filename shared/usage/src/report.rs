@@ -162,6 +162,8 @@ pub enum Cause {
     Rewrites,
     NoCompaction,
     FreePages,
+    /// The file is damaged, so its figures may be incomplete.
+    Damaged,
     #[default]
     NothingUnusual,
 }

@@ -204,6 +204,7 @@ impl Screen<'_> {
             Cause::Rewrites => ("REWRITES", Style::Bad),
             Cause::NoCompaction => ("NO COMPACTION", Style::Bad),
             Cause::FreePages => ("FREE PAGES", Style::Warning),
+            Cause::Damaged => ("DAMAGED", Style::Bad),
             Cause::NothingUnusual => ("NOTHING UNUSUAL", Style::Good),
         };
         let text = self

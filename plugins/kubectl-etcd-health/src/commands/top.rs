@@ -89,11 +89,11 @@ pub fn cmd_top(args: &TopArgs, printer: Printer) -> Result<u8, ShownError> {
 /// Builds the report from a database, a data directory or a snapshot, which may be compressed.
 fn read_file(path: &Path) -> Result<Report, ShownError> {
     let source_name = path.display().to_string();
-    let unknown_quota = None;
+
     let mut report = match archive::TemporarySnapshot::unpack(path)? {
-        None => usage::read_file(path, unknown_quota)?,
+        None => usage::read_and_check_file(path, &source_name)?,
         // The error must not name the temporary file.
-        Some(file) => usage::read_file(file.path(), unknown_quota).map_err(|error| {
+        Some(file) => usage::read_and_check_file(file.path(), &source_name).map_err(|error| {
             ShownError::unknown(format!("cannot read the etcd database in {source_name:?}"))
                 .caused_by(error.causes().join(": "))
                 .with_hint(format!(
@@ -102,7 +102,10 @@ fn read_file(path: &Path) -> Result<Report, ShownError> {
                 ))
         })?,
     };
-    if report.conclusion.kind != Cause::NothingUnusual {
+    if !matches!(
+        report.conclusion.kind,
+        Cause::NothingUnusual | Cause::Damaged
+    ) {
         report.notes.push(
             "Run these commands only against the cluster that the file came from.".to_owned(),
         );
@@ -146,7 +149,9 @@ async fn run_rounds(
 
 /// Prints the report with the access `flags` added to its commands, and returns the exit code.
 fn print(mut report: Report, flags: &[String], args: &TopArgs, printer: Printer) -> u8 {
-    report.add_flags(flags);
+    if report.conclusion.kind != Cause::Damaged {
+        report.add_flags(flags);
+    }
     if args.output == TextOrJson::Json {
         printer.data(&report.to_json());
     } else {

@@ -7,7 +7,7 @@
 
 mod advice;
 mod assess;
-mod family;
+pub(crate) mod family;
 mod grouping;
 mod histogram;
 mod histories;

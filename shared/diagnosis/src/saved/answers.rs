@@ -12,7 +12,8 @@ pub const UNNAMED_LEADER: MemberId = MemberId(u64::MAX);
 /// The saved output of etcdctl on one node. Nodes are kept apart, because each has its own loopback address.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct EtcdctlOutput {
-    pub members: Vec<ListedMember>,
+    pub member_lists: Vec<Vec<ListedMember>>,
+    pub is_from_talos: bool,
     pub alarms: Vec<Alarm>,
     pub answers: Vec<Answer>,
 }
@@ -29,7 +30,7 @@ impl EtcdctlOutput {
     /// Whether any request succeeded. If none did, etcdctl's own flags may be at fault.
     pub fn reached_etcd(&self) -> bool {
         let succeeded = |it: &Answer| it.status().is_some() || it.health == Some(Ok(()));
-        !self.members.is_empty() || self.answers.iter().any(succeeded)
+        self.member_lists.iter().any(|it| !it.is_empty()) || self.answers.iter().any(succeeded)
     }
 }
 

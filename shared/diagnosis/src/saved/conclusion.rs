@@ -34,6 +34,11 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
     let platform = logs
         .iter()
         .find_map(|log| log.diagnosis.window.stats.platform);
+    let platform = platform.or(outputs
+        .iter()
+        .any(|it| it.is_from_talos)
+        .then_some(Platform::Talos));
+    let outputs = &super::compare::with_exact_ids(outputs, logs);
     let worst_log_verdict = logs.iter().map(|log| log.diagnosis.verdict).max();
     let Some(mut roster) = build_roster(logs, outputs) else {
         return Conclusion {
@@ -50,7 +55,8 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
     let alarms = Vec::from_iter(outputs.iter().flat_map(|output| &output.alarms).copied());
     let observation = roster.observation(&alarms);
     let view = ClusterView::new(&observation);
-    let findings = roster.findings(&view);
+    let mut findings = roster.compare_revisions();
+    findings.extend(roster.findings(&view));
     let shows_leader = roster.shows_leader();
     let (mut verdict, mut summary) = match shows_leader {
         true => verdict_with_leader(&roster),
@@ -78,6 +84,14 @@ pub fn conclude(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Conclusion {
             verdict = Verdict::Unknown;
             summary += "; a log is inconclusive";
         }
+    }
+    if let Some(conflict) = &roster.list_conflict {
+        verdict = if verdict == Verdict::QuorumLost {
+            verdict
+        } else {
+            Verdict::Degraded
+        };
+        summary += &format!("; {conflict}");
     }
     let wiped = logs.iter().filter(|log| log.diagnosis.identity.was_wiped());
     let wiped = Vec::from_iter(wiped.map(member_name)).join(", ");
@@ -142,7 +156,11 @@ fn build_roster(logs: &[MemberLog], outputs: &[EtcdctlOutput]) -> Option<Roster>
     }
 
     let mut roster = Roster::default();
-    let lists = outputs.iter().map(|output| output.members.as_slice());
+    let lists = outputs
+        .iter()
+        .flat_map(|output| &output.member_lists)
+        .map(Vec::as_slice);
+    roster.compare_lists(lists.clone());
     roster.add_member_list(lists.max_by_key(|list| list.len()).unwrap_or_default());
     roster.add_logs(&logs);
     roster.add_answers(&answers);

@@ -3,6 +3,7 @@
 //! Draws one conclusion about a cluster from saved logs and saved etcdctl output.
 
 mod answers;
+mod compare;
 mod conclusion;
 mod from_logs;
 mod observation;

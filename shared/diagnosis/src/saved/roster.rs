@@ -78,6 +78,7 @@ pub(super) struct Roster {
     pub(super) doubts: Vec<String>,
     /// The summary for a cluster whose logs show two sides, each with a leader.
     pub(super) split: Option<String>,
+    pub(super) list_conflict: Option<String>,
 }
 
 impl Roster {

@@ -17,7 +17,7 @@ mod login;
 mod missing;
 mod quorum;
 mod restored;
-mod revisions;
+pub(crate) mod revisions;
 mod start_safety;
 mod started_over;
 

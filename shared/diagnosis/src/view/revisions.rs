@@ -98,7 +98,7 @@ fn lacks_writes_of(member: &MemberView<'_>, other: &MemberView<'_>) -> bool {
 /// The members answer at different times, so each pending entry is allowed one more revision: a member at
 /// revision 100 with 3 entries to apply can reach 103, but not 104. etcd reads a status's revision before
 /// its raft indexes, so the raft index in `theirs` covers every write in its revision.
-fn cannot_catch_up(our_revision: i64, ours: &Status, theirs: &Status) -> bool {
+pub(crate) fn cannot_catch_up(our_revision: i64, ours: &Status, theirs: &Status) -> bool {
     let pending = theirs.raft_index.saturating_sub(ours.raft_applied_index);
     let reachable = i64::try_from(pending).map_or(i64::MAX, |n| our_revision.saturating_add(n));
     let has_leader = ours.leader.0 != 0;

@@ -7,6 +7,7 @@ signatures:
     severity: fatal
     rank: 10
     origin: data
+    writers: any
     title: "a page of the database is referenced twice"
     cause: "page {page} of member/snap/db is referenced twice: the database is corrupt and every start panics"
     meaning: >-
@@ -37,6 +38,7 @@ signatures:
     severity: fatal
     rank: 10
     origin: data
+    writers: any
     title: "the database refers to a page beyond its end"
     cause: "a page of member/snap/db refers to page {page}, beyond the high-water mark {mark}"
     meaning: >-
@@ -58,6 +60,7 @@ signatures:
     severity: fatal
     rank: 10
     origin: data
+    writers: any
     title: "a database page has an invalid type"
     cause: "a page of member/snap/db has an invalid type: it was zeroed or overwritten"
     meaning: >-
@@ -78,6 +81,7 @@ signatures:
     severity: fatal
     rank: 10
     origin: data
+    writers: any
     title: "a database page was overwritten"
     cause: "page {page} of member/snap/db has the header of page {found}"
     meaning: >-
@@ -106,6 +110,7 @@ signatures:
     severity: fatal
     rank: 10
     origin: data
+    writers: any
     title: "a database page was freed twice"
     cause: "a write tried to free page {page} of member/snap/db a second time"
     meaning: >-
@@ -128,6 +133,7 @@ signatures:
     severity: fatal
     rank: 10
     origin: data
+    writers: any
     title: "the database freelist is corrupt"
     cause: "page {page} of member/snap/db should be the freelist but has type {type}"
     meaning: >-
@@ -150,6 +156,7 @@ signatures:
     severity: fatal
     rank: 10
     origin: data
+    writers: any
     title: "the database file cannot be opened"
     cause: "member/snap/db cannot be opened: {reason}"
     meaning: >-
@@ -193,6 +200,7 @@ signatures:
     severity: fatal
     rank: 10
     origin: data
+    writers: any
     title: "both meta pages of the database are invalid"
     meaning: >-
       bbolt keeps two copies of its root record. Both failed their checksum, either when the file
@@ -215,6 +223,7 @@ signatures:
     severity: fatal
     rank: 10
     origin: data
+    writers: any
     title: "the database tree is inconsistent"
     meaning: >-
       bbolt found an invalid page while reading the tree. The file is corrupt.
@@ -243,6 +252,7 @@ signatures:
     severity: fatal
     rank: 11
     origin: data
+    writers: any
     title: "the stored keys or revisions are inconsistent"
     meaning: >-
       etcd found a record in member/snap/db that it cannot decode, or one that is missing or out of
@@ -302,6 +312,7 @@ signatures:
     severity: fatal
     rank: 13
     origin: other
+    writers: any
     title: "etcd panicked in the database code, so the database is probably corrupt"
     meaning: >-
       The panic has no known message, but its stack trace starts in bbolt or in the code that loads
@@ -322,6 +333,7 @@ signatures:
     severity: fatal
     rank: 12
     origin: data
+    writers: any
     title: "the database file is truncated or unreadable"
     meaning: >-
       etcd accessed the memory-mapped database beyond the end of the truncated file, or the disk
@@ -345,6 +357,7 @@ signatures:
     severity: fatal
     rank: 14
     origin: other
+    writers: any
     title: "the database file cannot grow or be mapped"
     meaning: >-
       bbolt could not map or extend its file because memory, address space or disk space ran
@@ -372,6 +385,7 @@ signatures:
     severity: fatal
     rank: 14
     origin: other
+    writers: any
     title: "a database transaction could not be committed"
     cause: "a database transaction failed: {reason}"
     meaning: >-
@@ -422,6 +436,7 @@ signatures:
     severity: fatal
     rank: 14
     origin: other
+    writers: any
     title: "etcd exited during a defragmentation"
     meaning: >-
       A defragmentation copies the database to a new file, which then replaces the old one. etcd
@@ -454,6 +469,7 @@ signatures:
     severity: warning
     rank: 19
     origin: other
+    writers: any
     title: "the database file is locked by another process, or is slow to open"
     meaning: >-
       etcd has waited more than ten seconds for the lock on member/snap/db: a second etcd or another
@@ -481,6 +497,7 @@ signatures:
     severity: offline
     rank: 15
     origin: data
+    writers: any
     title: "an offline check found freelist errors in the database"
     meaning: >-
       This message comes from an offline bbolt check, never from a running etcd. An unreachable page
@@ -508,6 +525,7 @@ signatures:
     severity: offline
     rank: 15
     origin: other
+    writers: any
     title: "a snapshot file failed its integrity check"
     meaning: >-
       `snapshot status` or `snapshot restore` found that the file is damaged or lacks the hash that

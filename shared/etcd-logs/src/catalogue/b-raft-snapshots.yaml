@@ -7,6 +7,7 @@ signatures:
     severity: error
     rank: 16
     origin: data
+    writers: any
     title: "a raft snapshot file is corrupt"
     meaning: >-
       A .snap file fails its checksum or cannot be decoded. etcd renames it to .broken and tries the
@@ -37,6 +38,7 @@ signatures:
     severity: warning
     rank: 17
     origin: data
+    writers: any
     title: "a corrupt raft snapshot file was renamed"
     meaning: >-
       etcd found a corrupt raft snapshot and renamed the file, or failed to rename it.
@@ -57,6 +59,7 @@ signatures:
     severity: error
     rank: 16
     origin: data
+    writers: any
     title: "no raft snapshot is available"
     meaning: >-
       There is no readable .snap file. This is normal on a new member. If a write-ahead log
@@ -76,6 +79,7 @@ signatures:
     severity: fatal
     rank: 11
     origin: data
+    writers: any
     title: "the database file of a raft snapshot is missing"
     meaning: >-
       The newest raft snapshot needs INDEX.snap.db, which is not on disk: etcd was killed or lost
@@ -106,6 +110,7 @@ signatures:
     severity: fatal
     rank: 14
     origin: data
+    writers: any
     title: "the member could not recover from its raft snapshot"
     meaning: >-
       etcd panicked while loading a raft snapshot, at startup or after the leader sent one. The
@@ -156,6 +161,7 @@ signatures:
     severity: fatal
     rank: 14
     origin: other
+    writers: any
     title: "the snapshot directory cannot be written"
     meaning: >-
       etcd could not create member/snap, save a raft snapshot in it or remove an old one, and it
@@ -198,6 +204,7 @@ signatures:
     severity: fatal
     rank: 10
     origin: data
+    writers: any
     title: "the database is older than the raft snapshot"
     cause: "the database is at index {db} but the raft snapshot is at {snapshot}: an old db file was restored, or writes were lost"
     meaning: >-
@@ -217,6 +224,7 @@ signatures:
     severity: fatal
     rank: 10
     origin: data
+    writers: any
     title: "the database file is missing"
     cause: "the database {path} is missing although a write-ahead log exists"
     meaning: >-
@@ -238,6 +246,7 @@ signatures:
     severity: warning
     rank: 60
     origin: data
+    writers: any
     title: "the database has no consistent index"
     meaning: >-
       The database never recorded how far the raft log was applied: it is brand new, very old,
@@ -258,6 +267,7 @@ signatures:
     severity: error
     rank: 32
     origin: other
+    writers: any
     title: "a database snapshot could not be transferred"
     meaning: >-
       The leader failed to send its database to a new or lagging member, because of a network

@@ -7,6 +7,7 @@ signatures:
     severity: fatal
     rank: 11
     origin: data
+    writers: any
     title: "a record of the write-ahead log is damaged"
     meaning: >-
       A WAL record fails its checksum. etcd repairs an incomplete last record automatically, so
@@ -35,6 +36,7 @@ signatures:
     severity: fatal
     rank: 13
     origin: data
+    writers: any
     title: "the write-ahead log cannot be read"
     cause: "the write-ahead log cannot be read: {reason}"
     meaning: >-
@@ -77,6 +79,7 @@ signatures:
     severity: fatal
     rank: 13
     origin: data
+    writers: any
     title: "the write-ahead log cannot be opened"
     meaning: >-
       WAL files are missing, unreadable, or there is a gap in their numbers. Moving only snap/ away
@@ -110,6 +113,7 @@ signatures:
     severity: fatal
     rank: 13
     origin: other
+    writers: any
     title: "the write-ahead log is locked by another process"
     meaning: >-
       Only one process can use a data directory. Another etcd is running on this one, or the
@@ -128,6 +132,7 @@ signatures:
     severity: fatal
     rank: 12
     origin: data
+    writers: any
     title: "the write-ahead log does not match the raft snapshot"
     meaning: >-
       The WAL has no record of the snapshot in member/snap. Files from different members or
@@ -149,6 +154,7 @@ signatures:
     severity: fatal
     rank: 12
     origin: data
+    writers: any
     title: "entries are missing from the write-ahead log"
     meaning: >-
       Entries are missing inside the WAL: it is damaged or partly from another run.
@@ -167,6 +173,7 @@ signatures:
     severity: fatal
     rank: 12
     origin: data
+    writers: any
     title: "a record of the write-ahead log is longer than its file"
     meaning: >-
       The length of a record points past the end of the segment: the WAL is torn or damaged,
@@ -198,6 +205,7 @@ signatures:
     severity: fatal
     rank: 14
     origin: other
+    writers: any
     title: "the write-ahead log cannot be written"
     meaning: >-
       Creating the WAL, appending to it or deleting an old segment failed, and etcd stopped. The
@@ -249,6 +257,7 @@ signatures:
     severity: fatal
     rank: 13
     origin: other
+    writers: any
     title: "the data directory was moved or deleted while etcd was running"
     meaning: >-
       etcd keeps working with its open files after their directory is gone. It exits when it next

@@ -7,6 +7,7 @@ signatures:
     severity: fatal
     rank: 10
     origin: data
+    writers: any
     title: "this member lost raft entries that it had acknowledged"
     cause: "entries up to {commit} were acknowledged but the raft log ends at {last}: data was wiped or rolled back under the same member id"
     meaning: >-
@@ -33,6 +34,7 @@ signatures:
     severity: fatal
     rank: 10
     origin: data
+    writers: any
     title: "the stored raft state points outside the raft log"
     cause: "the stored commit index {commit} is outside the raft log [{first}, {last}]"
     meaning: >-
@@ -59,6 +61,7 @@ signatures:
     severity: fatal
     rank: 10
     origin: data
+    writers: any
     title: "members have conflicting raft histories"
     cause: "raft entry {entry} conflicts with a committed entry (committed up to {committed})"
     meaning: >-
@@ -80,6 +83,7 @@ signatures:
     severity: fatal
     rank: 14
     origin: data
+    writers: any
     title: "the stored raft state has no member configuration"
     meaning: >-
       etcd 3.7 starts from the latest snapshot record in the WAL, and that record does not list
@@ -99,6 +103,7 @@ signatures:
     severity: warning
     rank: 56
     origin: other
+    writers: any
     title: "the member keeps starting elections"
     meaning: >-
       No heartbeat arrived from a leader within the election timeout. One election at startup is
@@ -121,6 +126,7 @@ signatures:
     severity: warning
     rank: 57
     origin: other
+    writers: any
     title: "the leader was lost or changed"
     meaning: >-
       This member lost its leader or saw a new one. Occasional changes are harmless. etcd's
@@ -146,6 +152,7 @@ signatures:
     severity: warning
     rank: 54
     origin: other
+    writers: any
     title: "the leader stepped down because it lost quorum"
     meaning: >-
       The leader had no response from a majority within the election timeout, so it stepped down.

@@ -7,6 +7,7 @@ signatures:
     severity: error
     rank: 20
     origin: data
+    writers: any
     title: "two members belong to different clusters"
     cause: "this member of cluster {local_cluster} receives requests from a member of cluster {remote_cluster}"
     meaning: >-
@@ -54,6 +55,7 @@ signatures:
     severity: error
     rank: 21
     origin: other
+    writers: any
     title: "a peer expects another member at this address"
     cause: "a peer expects member {got} here, but this is member {want}"
     meaning: >-
@@ -84,6 +86,7 @@ signatures:
     severity: error
     rank: 23
     origin: other
+    writers: any
     title: "a member is not in the member list of its peer"
     cause: "member {peer} is not in the member list of cluster {cluster}"
     meaning: >-
@@ -113,6 +116,7 @@ signatures:
     severity: warning
     rank: 24
     origin: other
+    writers: any
     title: "a removed member tried to connect"
     cause: "the removed member {peer} tried to connect to this member"
     meaning: >-
@@ -143,6 +147,7 @@ signatures:
     severity: fatal
     rank: 18
     origin: data
+    writers: any
     title: "this member was removed from the cluster"
     cause: "member {member} was permanently removed from the cluster"
     meaning: >-
@@ -179,6 +184,7 @@ signatures:
     severity: fatal
     rank: 18
     origin: data
+    writers: any
     title: "an existing member has lost its data"
     cause: "member {member} is already in the cluster but started without its write-ahead log"
     meaning: >-
@@ -201,6 +207,7 @@ signatures:
     severity: fatal
     rank: 18
     origin: data
+    writers: any
     title: "--initial-cluster does not match the member list"
     meaning: >-
       --initial-cluster-state is "existing", but the number of members in --initial-cluster differs
@@ -226,6 +233,7 @@ signatures:
     severity: fatal
     rank: 17
     origin: data
+    writers: any
     title: "a peer URL differs from the one in the member list"
     meaning: >-
       The number of members is correct, but a peer URL differs because of a typo, a changed
@@ -247,6 +255,7 @@ signatures:
     severity: error
     rank: 21
     origin: node
+    writers: any
     title: "this server's address differs from its address in the member list"
     cause: "this server is {expected}, but the member list has {listed}"
     meaning: >-
@@ -268,6 +277,7 @@ signatures:
     severity: fatal
     rank: 22
     origin: other
+    writers: any
     title: "the member cannot fetch cluster information from any peer"
     meaning: >-
       --initial-cluster-state is "existing", but no peer in --initial-cluster responds on its peer
@@ -294,6 +304,7 @@ signatures:
     severity: fatal
     rank: 18
     origin: node
+    writers: any
     title: "this etcd version is incompatible with the running cluster"
     meaning: >-
       This binary is outside the range of versions that the running cluster accepts. The entry
@@ -311,6 +322,7 @@ signatures:
     severity: fatal
     rank: 18
     origin: data
+    writers: any
     title: "--name is not in --initial-cluster"
     cause: "the name {name} is not in --initial-cluster"
     meaning: >-
@@ -328,6 +340,7 @@ signatures:
     severity: fatal
     rank: 18
     origin: data
+    writers: any
     title: "--initial-cluster and --initial-advertise-peer-urls differ"
     meaning: >-
       For this member's name the peer URL in --initial-cluster is not the one in
@@ -353,6 +366,7 @@ signatures:
     severity: fatal
     rank: 18
     origin: data
+    writers: any
     title: "--initial-cluster is not valid"
     meaning: >-
       etcd cannot build a member list from --initial-cluster. The rest of the message says why.
@@ -370,6 +384,7 @@ signatures:
     severity: fatal
     rank: 19
     origin: other
+    writers: any
     title: "two members share a URL or a name"
     meaning: >-
       A URL appears twice in --initial-cluster, or two members have the same name, which `member
@@ -399,6 +414,7 @@ signatures:
     severity: fatal
     rank: 19
     origin: data
+    writers: any
     title: "this member is missing from its member list or is listed twice"
     meaning: >-
       The member id computed at startup is not in the list built from the flags, or two entries are
@@ -419,6 +435,7 @@ signatures:
     severity: fatal
     rank: 18
     origin: data
+    writers: any
     title: "this member is not in the member list of its own data"
     meaning: >-
       This usually follows a snapshot restore that did not specify the member name, peer URL and
@@ -438,6 +455,7 @@ signatures:
     severity: fatal
     rank: 19
     origin: data
+    writers: any
     title: "the data directory is empty and no initial cluster is configured"
     meaning: >-
       The data directory is empty or foreign and no bootstrap flags are given: a wrong
@@ -466,6 +484,7 @@ signatures:
     severity: fatal
     rank: 10
     origin: data
+    writers: any
     title: "etcd panics while replaying a member removal"
     meaning: >-
       This is a bug in etcd 3.5.0: after a member was removed, members that restart panic while they
@@ -497,6 +516,7 @@ signatures:
     severity: fatal
     rank: 18
     origin: data
+    writers: any
     title: "etcd panics while replaying a membership change"
     meaning: >-
       In etcd 3.6.0 to 3.6.3, a member can panic at startup when it replays the promotion of a
@@ -518,6 +538,7 @@ signatures:
     severity: error
     rank: 25
     origin: data
+    writers: any
     title: "cluster discovery failed"
     meaning: >-
       With zap, etcd logs every returned startup error as "discovery failed". The cause is in the

@@ -163,6 +163,8 @@
   texts:
     - { text: ".svc.cluster.local:2380", kind: any }
     - { text: ".svc:2380", kind: any }
+    - { text: ".svc.cluster.local:2379", kind: any, needs: ["ClientURLs"] }
+    - { text: ".svc:2379", kind: any, needs: ["ClientURLs"] }
     - { text: "-headless.", kind: any, needs: [":2380"] }
     # The pods of Bitnami's chart are named RELEASE-etcd-N.
     - { text: "/bitnami/etcd/", kind: any, needs: ["-etcd-"] }

@@ -7,6 +7,7 @@ signatures:
     severity: refused
     rank: 72
     origin: other
+    writers: any
     title: "a membership change was refused: too few started members"
     meaning: >-
       After the change fewer members than a quorum would be running. Members that were added
@@ -38,6 +39,7 @@ signatures:
     severity: refused
     rank: 71
     origin: other
+    writers: any
     title: "a membership change was refused: not all members are connected"
     meaning: >-
       Up to 3.5.29 and 3.6.10 the serving member must have been connected to all voters for five
@@ -77,6 +79,7 @@ signatures:
     severity: refused
     rank: 70
     origin: other
+    writers: any
     title: "a member removal was refused: it would break quorum"
     meaning: >-
       Without this active member fewer members than a quorum would be active. A member that is
@@ -99,6 +102,7 @@ signatures:
     severity: refused
     rank: 74
     origin: other
+    writers: any
     title: "the member ID was not found"
     meaning: >-
       The member was already removed, or a decimal ID was used. etcdctl prints decimal IDs in
@@ -117,6 +121,7 @@ signatures:
     severity: refused
     rank: 73
     origin: other
+    writers: any
     title: "the peer URL or id is already in the member list"
     meaning: >-
       A member with this peer URL is listed: the old entry was not removed, or an earlier
@@ -140,6 +145,7 @@ signatures:
     severity: refused
     rank: 75
     origin: other
+    writers: any
     title: "the learner is not in sync yet"
     meaning: >-
       The learner is not running or has replicated less than 90% of the leader's log.
@@ -164,6 +170,7 @@ signatures:
     severity: refused
     rank: 78
     origin: other
+    writers: any
     title: "the member is already a voting member"
     meaning: >-
       A client tried to promote a member that is not a learner.
@@ -182,6 +189,7 @@ signatures:
     severity: refused
     rank: 76
     origin: other
+    writers: any
     title: "the cluster already has a learner"
     meaning: >-
       By default only one learner is allowed at a time.
@@ -201,6 +209,7 @@ signatures:
     severity: refused
     rank: 77
     origin: other
+    writers: any
     title: "this member rejected a membership change"
     meaning: >-
       Each member checks a committed membership change against its own member list. If all reject
@@ -225,6 +234,7 @@ signatures:
     severity: fatal
     rank: 18
     origin: node
+    writers: any
     title: "promoted members became learners again after an upgrade"
     meaning: >-
       Promotions done under 3.5.1 to 3.5.19 were not stored where 3.6 reads them, so those members
@@ -245,6 +255,7 @@ signatures:
     severity: info
     rank: 79
     origin: other
+    writers: any
     title: "a client sent a request that a learner cannot serve"
     meaning: >-
       Learners answer serializable reads only, so `endpoint health` on a learner fails by

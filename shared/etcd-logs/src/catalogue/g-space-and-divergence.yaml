@@ -7,6 +7,7 @@ signatures:
     severity: critical
     rank: 26
     origin: other
+    writers: any
     title: "the database reached its quota"
     meaning: >-
       The database exceeded --quota-backend-bytes (2 GiB by default, with a suggested maximum of
@@ -55,6 +56,7 @@ signatures:
     severity: critical
     rank: 28
     origin: other
+    writers: any
     title: "an alarm is active"
     cause: "the alarm {alarm} was raised for member {peer}"
     meaning: >-
@@ -79,6 +81,7 @@ signatures:
     severity: critical
     rank: 25
     origin: other
+    writers: any
     title: "the CORRUPT alarm is active"
     meaning: >-
       etcd rejects requests because one member's data differs from the others.
@@ -108,6 +111,7 @@ signatures:
     severity: critical
     rank: 15
     origin: data
+    writers: any
     title: "a member's data differs from its peers"
     meaning: >-
       Two members have different key-value hashes at the same revision. A bug in etcd 3.5.0 to
@@ -148,6 +152,7 @@ signatures:
     severity: error
     rank: 61
     origin: other
+    writers: any
     title: "a client requested a future revision"
     meaning: >-
       A client requested a revision that the store has not reached, because an older snapshot was
@@ -167,6 +172,7 @@ signatures:
     severity: fatal
     rank: 30
     origin: other
+    writers: etcd
     title: "the file system is full"
     meaning: >-
       The file system (not the etcd quota) has no space left. etcd stops, or leaves its last
@@ -184,6 +190,7 @@ signatures:
     severity: fatal
     rank: 31
     origin: node
+    writers: etcd
     title: "the disk is failing or the file system is read-only"
     meaning: >-
       The file system became read-only, reports I/O errors or needs a repair.

@@ -7,6 +7,7 @@ signatures:
     severity: warning
     rank: 63
     origin: other
+    writers: any
     title: "requests take too long"
     meaning: >-
       Applying a request took more than 100 ms because of a slow disk, too little CPU, or very large
@@ -33,6 +34,7 @@ signatures:
     severity: warning
     rank: 63
     origin: other
+    writers: any
     title: "a client makes expensive reads"
     cause: "reading ranges takes too long, most recently {keys} keys from {key}"
     meaning: >-
@@ -60,6 +62,7 @@ signatures:
     severity: info
     rank: 65
     origin: other
+    writers: any
     title: "requests waited for raft"
     meaning: >-
       The trace of a slow request shows that it spent most of its time waiting for the leader, a
@@ -83,6 +86,7 @@ signatures:
     severity: warning
     rank: 60
     origin: other
+    writers: any
     title: "the disk is slow"
     cause: "an fdatasync of the write-ahead log took {took}"
     meaning: >-
@@ -107,6 +111,7 @@ signatures:
     severity: warning
     rank: 62
     origin: other
+    writers: any
     title: "the leader is sending heartbeats late"
     meaning: >-
       The leader missed its heartbeat interval because disk, CPU or network stalled. Elections
@@ -136,6 +141,7 @@ signatures:
     severity: warning
     rank: 58
     origin: other
+    writers: any
     title: "linearizable reads are timing out"
     meaning: >-
       The leader does not confirm reads in time. The cluster has no quorum or no leader, or the
@@ -164,6 +170,7 @@ signatures:
     severity: warning
     rank: 64
     origin: other
+    writers: any
     title: "the clocks of two members differ"
     cause: "the clock of peer {peer} differs by {drift}"
     meaning: >-
@@ -187,6 +194,7 @@ signatures:
     severity: warning
     rank: 50
     origin: other
+    writers: any
     title: "the member is catching up with a snapshot from the leader"
     meaning: >-
       The leader sends its whole database to a member that is new or far behind. The member's
@@ -208,6 +216,7 @@ signatures:
     severity: warning
     rank: 50
     origin: other
+    writers: any
     title: "a peer is unreachable"
     cause: "peer {peer} is unreachable"
     meaning: >-
@@ -233,6 +242,7 @@ signatures:
     severity: warning
     rank: 51
     origin: other
+    writers: any
     title: "the connection to a peer was lost"
     cause: "the connection to peer {peer} was lost"
     meaning: >-
@@ -263,6 +273,7 @@ signatures:
     severity: warning
     rank: 55
     origin: other
+    writers: any
     title: "messages to a peer were dropped"
     cause: "messages to peer {peer} were dropped because the send buffer is full"
     meaning: >-
@@ -288,6 +299,7 @@ signatures:
     severity: warning
     rank: 53
     origin: other
+    writers: any
     title: "a member's peer URL is unreachable"
     cause: "member {peer} is unreachable at {url}"
     meaning: >-
@@ -311,6 +323,7 @@ signatures:
     severity: critical
     rank: 52
     origin: other
+    writers: any
     title: "there is no leader"
     meaning: >-
       Clients receive this error while the cluster has no stable leader.
@@ -330,6 +343,7 @@ signatures:
     severity: warning
     rank: 57
     origin: other
+    writers: any
     title: "reads failed because the leader changed"
     meaning: >-
       Reads that are waiting during an election fail with this error, and clients retry them. A
@@ -351,6 +365,7 @@ signatures:
     severity: error
     rank: 59
     origin: other
+    writers: any
     title: "requests are timing out"
     meaning: >-
       A proposal was not committed in time because of a lost quorum, an election, or a slow disk.
@@ -378,6 +393,7 @@ signatures:
     severity: warning
     rank: 59
     origin: other
+    writers: any
     title: "the member fails its health check"
     meaning: >-
       A read for /health failed or took too long. The kubelet restarts etcd if its probe keeps
@@ -410,6 +426,7 @@ signatures:
     severity: error
     rank: 61
     origin: other
+    writers: etcd
     title: "requests are too frequent or too large"
     meaning: >-
       The applied index lags the committed one by more than 5000 entries, or a request is
@@ -434,6 +451,7 @@ signatures:
     severity: warning
     rank: 58
     origin: other
+    writers: any
     title: "the member cannot register with the cluster"
     meaning: >-
       The member is running but cannot reach a quorum to publish its name and client URLs. A new
@@ -457,6 +475,7 @@ signatures:
     severity: info
     rank: 90
     origin: other
+    writers: any
     title: "a request arrived during shutdown"
     meaning: >-
       A request arrived while this etcd was shutting down.
@@ -474,6 +493,7 @@ signatures:
     severity: warning
     rank: 33
     origin: other
+    writers: etcd
     title: "etcd is running out of file descriptors"
     meaning: >-
       More than 80% of the allowed file descriptors are in use.
@@ -498,6 +518,7 @@ signatures:
     severity: fatal
     rank: 19
     origin: node
+    writers: any
     title: "etcd ran out of memory"
     meaning: >-
       The process could not allocate memory or was killed for using too much. The usual cause is a
@@ -550,6 +571,7 @@ signatures:
     severity: fatal
     rank: 20
     origin: other
+    writers: any
     title: "etcd was killed with SIGKILL"
     meaning: >-
       systemd reports that the process was killed. The sender can be the OOM killer, systemd

@@ -7,6 +7,7 @@ signatures:
     severity: error
     rank: 44
     origin: connection
+    writers: etcd
     title: "a TLS certificate was rejected"
     meaning: >-
       One side of a connection rejected the other's certificate. The log of the side that
@@ -51,6 +52,7 @@ signatures:
     severity: critical
     rank: 40
     origin: connection
+    writers: etcd
     title: "a certificate has expired or is not yet valid"
     meaning: >-
       A certificate has expired or is not valid yet, or the clock of the host is wrong.
@@ -76,6 +78,7 @@ signatures:
     severity: error
     rank: 41
     origin: connection
+    writers: etcd
     title: "a certificate is signed by an unknown CA"
     meaning: >-
       The certificate was signed by a CA that the other side does not trust. A new node has its own
@@ -100,6 +103,7 @@ signatures:
     severity: error
     rank: 42
     origin: connection
+    writers: etcd
     title: "a certificate is not valid for this address"
     meaning: >-
       The address or name used is not among the SANs of the certificate; etcd also checks the
@@ -132,6 +136,7 @@ signatures:
     severity: error
     rank: 43
     origin: connection
+    writers: etcd
     title: "a certificate is missing or has the wrong key usage"
     meaning: >-
       The certificate lacks clientAuth or serverAuth, or this member sent none to another.
@@ -153,6 +158,7 @@ signatures:
     severity: refused
     rank: 75
     origin: other
+    writers: etcd
     title: "a client without a certificate was refused"
     meaning: >-
       A client connected without a certificate while --client-cert-auth or
@@ -174,6 +180,7 @@ signatures:
     severity: error
     rank: 43
     origin: connection
+    writers: etcd
     title: "one side uses HTTP and the other HTTPS"
     meaning: >-
       One side uses TLS and the other does not.
@@ -201,6 +208,7 @@ signatures:
     severity: error
     rank: 43
     origin: connection
+    writers: etcd
     title: "the two sides have no TLS version or cipher suite in common"
     meaning: >-
       The handshake failed before any certificate was checked. Security scanners cause this too,
@@ -224,6 +232,7 @@ signatures:
     severity: fatal
     rank: 34
     origin: node
+    writers: etcd
     title: "a certificate or key file is unusable"
     meaning: >-
       A certificate or key file is missing, empty, not PEM, or the key belongs to another
@@ -277,6 +286,7 @@ signatures:
     severity: fatal
     rank: 19
     origin: node
+    writers: etcd
     title: "the configuration file or the log file cannot be opened"
     cause: "etcd cannot open {path}"
     meaning: >-
@@ -299,6 +309,7 @@ signatures:
     severity: fatal
     rank: 19
     origin: node
+    writers: any
     title: "the JWT signing key cannot be loaded"
     meaning: >-
       etcd cannot read or parse the key or the options given in --auth-token. The data directory
@@ -320,6 +331,7 @@ signatures:
     severity: error
     rank: 54
     origin: other
+    writers: etcd
     title: "a connection was refused"
     meaning: >-
       Nothing listens at the address: etcd is down there, or listens elsewhere.
@@ -343,6 +355,7 @@ signatures:
     severity: error
     rank: 54
     origin: other
+    writers: etcd
     title: "another host is unreachable or does not answer"
     meaning: >-
       Packets to another host are lost or filtered (firewall, security group, routing), or that
@@ -374,6 +387,7 @@ signatures:
     severity: error
     rank: 49
     origin: connection
+    writers: etcd
     title: "a host name does not resolve"
     cause: "the name {host} does not resolve"
     meaning: >-
@@ -400,6 +414,7 @@ signatures:
     severity: error
     rank: 45
     origin: connection
+    writers: etcd
     title: "an HTTP proxy intercepts traffic between members"
     meaning: >-
       HTTP_PROXY or HTTPS_PROXY is set for the process, and NO_PROXY does not include the etcd
@@ -438,6 +453,7 @@ signatures:
     severity: fatal
     rank: 30
     origin: node
+    writers: etcd
     title: "a port is already in use"
     cause: "another process is already listening on {address}"
     meaning: >-
@@ -463,6 +479,7 @@ signatures:
     severity: fatal
     rank: 30
     origin: node
+    writers: etcd
     title: "the listen address does not belong to this host"
     cause: "this host has no address {address} to listen on"
     meaning: >-
@@ -492,6 +509,7 @@ signatures:
     severity: fatal
     rank: 32
     origin: node
+    writers: etcd
     title: "access to the data directory is denied"
     meaning: >-
       The owner, mode or SELinux label of the data directory denies access, for example after
@@ -530,6 +548,7 @@ signatures:
     severity: fatal
     rank: 33
     origin: node
+    writers: any
     title: "the data directory cannot be listed"
     meaning: >-
       etcd lists its data directory before it starts. This fails if the path is a file or its
@@ -549,6 +568,7 @@ signatures:
     severity: info
     rank: 95
     origin: other
+    writers: any
     title: "an unknown ETCD_ variable is set"
     meaning: >-
       An environment variable begins with ETCD_ but matches no flag. Kubernetes sets such
@@ -567,6 +587,7 @@ signatures:
     severity: warning
     rank: 80
     origin: other
+    writers: any
     title: "the data directory contains unexpected files"
     meaning: >-
       There are files in the data directory that etcd does not know, for example a backup.
@@ -588,6 +609,7 @@ signatures:
     severity: fatal
     rank: 19
     origin: node
+    writers: any
     title: "the etcd flags are invalid"
     meaning: >-
       Flags contradict each other, are unknown, or belong to another version.
@@ -641,6 +663,7 @@ signatures:
     severity: fatal
     rank: 19
     origin: node
+    writers: any
     title: "this etcd cannot run on the architecture of the node"
     meaning: >-
       The binary or image was built for another processor, or etcd does not support this one. The
@@ -662,6 +685,7 @@ signatures:
     severity: fatal
     rank: 19
     origin: node
+    writers: any
     title: "systemd cannot run the command of the unit"
     meaning: >-
       The unit failed before etcd started. Status 203 means that the binary cannot be executed, 200

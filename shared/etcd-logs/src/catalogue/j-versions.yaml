@@ -7,6 +7,7 @@ signatures:
     severity: fatal
     rank: 18
     origin: node
+    writers: any
     title: "this version is older than the cluster"
     cause: "etcd {version} is older than the cluster version {cluster_version}"
     meaning: >-
@@ -34,6 +35,7 @@ signatures:
     severity: warning
     rank: 80
     origin: other
+    writers: any
     title: "the requested downgrade cannot proceed"
     meaning: >-
       A downgrade is enabled, but its target is not one minor version below the cluster or its
@@ -56,6 +58,7 @@ signatures:
     severity: fatal
     rank: 19
     origin: node
+    writers: any
     title: "the member versions are too far apart"
     meaning: >-
       The joining binary and the running cluster are more than one minor version apart.
@@ -81,6 +84,7 @@ signatures:
     severity: error
     rank: 46
     origin: other
+    writers: any
     title: "a peer rejects the etcd version of this member"
     meaning: >-
       The peer ignores this member's raft messages, because one of the two is older than the other
@@ -100,6 +104,7 @@ signatures:
     severity: warning
     rank: 81
     origin: other
+    writers: any
     title: "the members run different versions"
     meaning: >-
       An upgrade is under way, or one node was upgraded alone.
@@ -123,6 +128,7 @@ signatures:
     severity: fatal
     rank: 18
     origin: node
+    writers: any
     title: "v2 data prevents etcd from starting"
     meaning: >-
       etcd 3.6 does not start while the v2 store has keys or the WAL has v2 requests. `etcdutl
@@ -150,6 +156,7 @@ signatures:
     severity: warning
     rank: 82
     origin: other
+    writers: any
     title: "the v2 store contains keys"
     meaning: >-
       etcd 3.5 warns that keys of the v2 API remain. etcd 3.6 will not start with them.
@@ -167,6 +174,7 @@ signatures:
     severity: fatal
     rank: 18
     origin: node
+    writers: any
     title: "the data directory belongs to a v2 proxy"
     meaning: >-
       The data directory contains a proxy subdirectory. etcd 3.6 removed the v2 proxy.
@@ -184,6 +192,7 @@ signatures:
     severity: fatal
     rank: 18
     origin: node
+    writers: any
     title: "the data directory has both a member and a proxy subdirectory"
     meaning: >-
       The directory was used by a member and by a v2 proxy, so etcd cannot tell which to start.
@@ -201,6 +210,7 @@ signatures:
     severity: fatal
     rank: 48
     origin: other
+    writers: any
     title: "the member lists in the v2 and v3 stores differ"
     meaning: >-
       etcd 3.5 keeps its member list in two stores, and they disagree: removed members come back
@@ -225,6 +235,7 @@ signatures:
     severity: warning
     rank: 80
     origin: other
+    writers: any
     title: "the database lists a removed member, which an upgrade to 3.6 would bring back"
     meaning: >-
       etcd 3.5 reads its member list from the v2 store, and 3.6 reads it from the database. A
@@ -232,13 +243,17 @@ signatures:
       quorum.
     remedy: >-
       Do not upgrade to 3.6 yet. First update every member to 3.5.26 or later, which removes such
-      entries.
+      entries. On 3.6, remove the member once you have checked that it no longer exists.
     persists: true
     references:
       - "etcd#20967"
       - "etcd membership/cluster.go"
     texts:
-      # A healthy 3.6 member logs similar words at level info if a member joined after its last snapshot.
+      # A member that joined after the last snapshot causes this too. It is dismissed once raft lists it.
+      - text: "ID:{peer:hex} RaftAttributes:"
+        kind: any
+        needs: ["Detected member only in v3store"]
+        except: ["IsLearner:true"]
       - text: "Failed to sync learner promotion for v3store"
         kind: zap-msg
         in: "etcd 3.5.24 .. etcd 3.5.33"
@@ -248,6 +263,7 @@ signatures:
     severity: fatal
     rank: 18
     origin: data
+    writers: any
     title: "this etcd version does not support the storage version"
     meaning: >-
       The database was written for another etcd version. The file was restored, or an upgrade or
@@ -268,6 +284,7 @@ signatures:
     severity: fatal
     rank: 14
     origin: other
+    writers: any
     title: "etcd used a database transaction that it had closed"
     meaning: >-
       This is a defect in etcd and does not show that the database is damaged. etcd 3.5.0 and
@@ -286,6 +303,7 @@ signatures:
     severity: warning
     rank: 80
     origin: other
+    writers: any
     title: "etcd cannot update its storage version: missing confstate information"
     meaning: >-
       etcd 3.6.0 to 3.6.4 look for a database field that is written only when the membership

@@ -7,6 +7,7 @@ signatures:
     severity: fatal
     rank: 22
     origin: node
+    writers: any
     title: "the server token is not the one that the data was written with"
     meaning: >-
       k3s and RKE2 store their certificates in etcd, encrypted with the server token. They exit if
@@ -26,6 +27,7 @@ signatures:
     severity: fatal
     rank: 22
     origin: other
+    writers: any
     title: "the member list already has a member with this node's name"
     meaning: >-
       k3s and RKE2 refuse to add a member for a node name that is already listed. The node was
@@ -44,6 +46,7 @@ signatures:
     severity: fatal
     rank: 22
     origin: node
+    writers: any
     title: "certificates or credentials on disk are newer than those in etcd"
     meaning: >-
       k3s and RKE2 compare the files in server/tls and server/cred with their copies in etcd, and
@@ -63,6 +66,7 @@ signatures:
     severity: fatal
     rank: 22
     origin: node
+    writers: any
     title: "the server was started with --cluster-reset again"
     meaning: >-
       k3s and RKE2 refuse a second reset, because the first one has already made this server the
@@ -81,6 +85,7 @@ signatures:
     severity: error
     rank: 53
     origin: other
+    writers: any
     title: "the server cannot start, because the local etcd does not answer"
     meaning: >-
       k3s and RKE2 read their certificates from the local etcd before they start anything else. An
@@ -102,6 +107,7 @@ signatures:
     severity: error
     rank: 53
     origin: other
+    writers: any
     title: "the server cannot start, because defragmenting etcd takes too long"
     meaning: >-
       k3s and RKE2 defragment etcd at every start. Older releases allow 30 seconds and then begin
@@ -123,6 +129,7 @@ signatures:
     severity: error
     rank: 53
     origin: other
+    writers: any
     title: "the data directory is not empty"
     meaning: >-
       `kubeadm init`, `kubeadm join` and `snapshot restore` refuse a directory that has files in
@@ -146,6 +153,7 @@ signatures:
     severity: error
     rank: 52
     origin: other
+    writers: any
     title: "kubeadm found a listed member that does not answer"
     cause: "the listed member at {address} does not answer"
     meaning: >-
@@ -168,6 +176,7 @@ signatures:
     severity: error
     rank: 53
     origin: other
+    writers: any
     title: "the member that kubeadm added did not become available"
     meaning: >-
       kubeadm added a member and wrote its static pod, but the member did not start or cannot
@@ -190,6 +199,7 @@ signatures:
     severity: error
     rank: 53
     origin: other
+    writers: any
     title: "the joining node got no answer from the existing members"
     meaning: >-
       A node asks the existing members for the member list before it joins. The request timed out.
@@ -211,6 +221,7 @@ signatures:
     severity: error
     rank: 56
     origin: other
+    writers: any
     title: "kubeadm could not upgrade etcd"
     cause: "the upgrade of etcd failed and was {outcome}"
     meaning: >-
@@ -236,6 +247,7 @@ signatures:
     severity: error
     rank: 53
     origin: other
+    writers: any
     title: "a client cannot reach the local etcd: nothing listens on port 2379"
     meaning: >-
       The API server or another client on a member's node was refused at the loopback address.
@@ -259,6 +271,7 @@ signatures:
     severity: error
     rank: 54
     origin: other
+    writers: any
     title: "the kubelet keeps re-creating the pod's sandbox"
     meaning: >-
       The kubelet stops every container of a pod whose sandbox has changed, even a healthy one. If
@@ -278,6 +291,7 @@ signatures:
     severity: error
     rank: 55
     origin: other
+    writers: any
     title: "the kubelet restarts etcd after failed probes"
     meaning: >-
       A probe fails while etcd has no leader, is too slow or is still starting. The event does not
@@ -300,6 +314,7 @@ signatures:
     severity: error
     rank: 56
     origin: other
+    writers: any
     title: "the etcd container keeps exiting"
     meaning: >-
       The kubelet delays the next start because the container exited several times. The event does
@@ -324,6 +339,7 @@ signatures:
     severity: error
     rank: 56
     origin: other
+    writers: any
     title: "etcd exited, and Talos restarts it"
     meaning: >-
       Talos starts etcd again whenever it exits. An exit without an error usually means that the
@@ -342,6 +358,7 @@ signatures:
     severity: error
     rank: 56
     origin: other
+    writers: any
     title: "Talos has not started etcd, because the node has not joined a cluster"
     meaning: >-
       A control plane node waits until it is bootstrapped or an existing member adds it.
@@ -366,6 +383,7 @@ signatures:
     severity: error
     rank: 57
     origin: other
+    writers: any
     title: "Talos has not started etcd, because it cannot generate etcd's configuration"
     meaning: >-
       Talos needs a node address for etcd to advertise. The service waits until there is one, which
@@ -386,6 +404,7 @@ signatures:
     severity: error
     rank: 53
     origin: other
+    writers: any
     title: "the container's startup script cannot rejoin the cluster"
     meaning: >-
       Before it starts etcd, the script in Bitnami's image adds this member or updates its entry.
@@ -406,6 +425,7 @@ signatures:
     severity: error
     rank: 59
     origin: other
+    writers: etcd
     title: "etcd did not answer a client"
     meaning: >-
       A client gave up waiting. The etcd client retries until its deadline, so the same error
@@ -465,6 +485,7 @@ signatures:
     severity: error
     rank: 63
     origin: other
+    writers: any
     title: "a controller could not renew its leader lease and exited"
     meaning: >-
       A Kubernetes controller exits if it cannot write its lease in time. k3s runs the controllers
@@ -482,6 +503,7 @@ signatures:
     severity: error
     rank: 61
     origin: other
+    writers: any
     title: "the API server cannot decrypt what is stored in etcd"
     meaning: >-
       etcd returned the data, but no provider in the API server's encryption configuration can read
@@ -500,6 +522,7 @@ signatures:
     severity: refused
     rank: 77
     origin: other
+    writers: any
     title: "a client's credentials were refused"
     meaning: >-
       Authentication is enabled, and a request had no user, a wrong password, an expired token or
@@ -525,6 +548,7 @@ signatures:
     severity: info
     rank: 91
     origin: other
+    writers: any
     title: "a client asked for a revision that has been compacted"
     meaning: >-
       A watch or a read started from a revision that etcd no longer keeps. Kubernetes components
@@ -541,6 +565,7 @@ signatures:
     severity: info
     rank: 91
     origin: other
+    writers: etcd
     title: "a client canceled a connection that it no longer needed"
     meaning: >-
       The API server of Kubernetes 1.34 logs this every few seconds while etcd is healthy. The

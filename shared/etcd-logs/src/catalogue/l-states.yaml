@@ -8,6 +8,7 @@ signatures:
     severity: critical
     rank: 50
     origin: other
+    writers: any
     title: "the member has no leader, so it has no quorum"
     meaning: >-
       The member lost its leader or asked for votes, and the log shows no leader after that. Either
@@ -27,6 +28,7 @@ signatures:
     severity: warning
     rank: 50
     origin: other
+    writers: any
     title: "etcd keeps restarting"
     meaning: >-
       etcd started three times without becoming ready, or four times in all, with at most ten

@@ -12,7 +12,9 @@ pub use events::Platform;
 pub(crate) use events::{Event, EventKind};
 pub(crate) use load::Candidate;
 pub use load::{Catalogue, CatalogueError, catalogue};
-pub use signature::{Group, MessagePattern, Origin, ResolvingEvent, Severity, Signature, TextKind};
+pub use signature::{
+    Group, MessagePattern, Origin, ResolvingEvent, Severity, Signature, TextKind, Writers,
+};
 pub(crate) use version_range::parse_version_numbers;
 pub use version_range::{Project, ProjectVersion, VersionRange};
 

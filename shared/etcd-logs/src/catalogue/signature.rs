@@ -52,6 +52,16 @@ pub enum Origin {
     Other,
 }
 
+/// Whose lines count for a signature. A line that is known to be unrelated to etcd never counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Writers {
+    /// Any program can have this error, so etcd must have written the line, or the line must name etcd.
+    Etcd,
+    /// The message is particular to etcd or to the programs that manage it.
+    Any,
+}
+
 /// What writes a message, which decides where in a log line its pattern is searched for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -143,6 +153,7 @@ pub struct Signature {
     pub rank: u8,
     /// Where the fault lies. It has no default, so that every new signature has to state it.
     pub origin: Origin,
+    pub writers: Writers,
     /// A short clause without a full stop.
     pub title: String,
     /// A title with captured values in braces. It is used if all of them were captured.

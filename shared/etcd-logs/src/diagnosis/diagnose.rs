@@ -21,7 +21,7 @@ use crate::catalogue::{Catalogue, Severity, Signature};
 use crate::scan::{ExitReporter, Failure, Hit, Scan};
 
 /// Slowness that ended this long before the end of the log is a minor finding.
-const STALE_AFTER: SignedDuration = SignedDuration::from_hours(24);
+const STALE_AFTER: SignedDuration = SignedDuration::from_hours(6);
 /// A repeating message has stopped once it has been absent for this many of its intervals.
 const MISSED_REPEATS: i64 = 4;
 /// Repeated leader losses within this time are a problem even if each election succeeded.
@@ -127,6 +127,8 @@ impl Catalogue {
         let mut earlier = to_findings(&hits.resolved);
         let of_earlier_runs = to_findings(&self.with_signatures(&scan.earlier));
         merge_earlier(&mut earlier, of_earlier_runs);
+        // An election or two belong to every start.
+        earlier.retain(|it| it.id != "raft-election" || it.count > 2 * scan.stats.starts.max(1));
         LogDiagnosis {
             verdict,
             state: state::state(&scan.run),
@@ -280,12 +282,24 @@ fn is_leader_flapping(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
 fn is_minor(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
     signature.severity == Severity::Info
         || hit.count < u64::from(signature.min_count)
-        || (signature.id == "expensive-read" && has_mostly_waited(scan))
+        // Raft has listed every voter only once the member is ready.
+|| (signature.id == "zombie-members" && !hit.peers.is_empty() && scan.run.ready_line.is_none())
+|| (signature.id == "expensive-read" && has_mostly_waited(scan))
         || is_stale(signature, hit, scan)
 }
 
 fn is_stale(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
-    can_end_without_intervention(signature) && is_older_than(STALE_AFTER, hit.last.time, scan)
+    // One late occurrence does not revive an old burst.
+    let needed = hit
+        .recent
+        .len()
+        .saturating_sub(signature.min_count as usize);
+    can_end_without_intervention(signature)
+        && is_older_than(
+            STALE_AFTER,
+            hit.recent.get(needed).copied().or(hit.last.time),
+            scan,
+        )
 }
 
 /// Whether `time` is known to be more than `age` before the end of the log.

@@ -110,7 +110,13 @@ pub(super) fn unrecognized_error_finding(hit: &Hit) -> Finding {
     Finding {
         id: UNLISTED_ERROR.to_owned(),
         severity: Severity::Warning,
-        cause: format!("an unrecognized error keeps recurring: {}", hit.last.text),
+        cause: match hit.count {
+            ..3 => format!(
+                "etcd logged an unrecognized error about the membership: {}",
+                hit.last.text
+            ),
+            _ => format!("an unrecognized error keeps recurring: {}", hit.last.text),
+        },
         remedy: "Check the cluster, and search etcd's issue tracker for the error.".to_owned(),
         command: None,
         references: vec!["https://github.com/etcd-io/etcd/issues".to_owned()],

@@ -41,6 +41,8 @@ pub(super) struct Entry {
     /// The pod, host or container that wrote the line.
     pub(super) label: RankedValue,
     pub(super) program: String,
+    /// The Kubernetes object that an Event is about.
+    pub(super) object: Option<String>,
     pub(super) time: Option<Timestamp>,
 }
 
@@ -79,10 +81,13 @@ impl Entry {
             self.label.offer(rank, truncate(value, MAX_NAME_BYTES));
         } else if rank(&["timestamp", "time", "date"]).is_some() {
             self.time = self.time.or_else(|| parse_rfc3339(value));
+        } else if name == "involvedObject" || name == "regarding" {
+            self.object = Some(truncate(value, MAX_NAME_BYTES).to_owned());
         } else if name == "REALTIME_TIMESTAMP" {
             let micros = value.parse::<i64>().ok();
             self.time = micros.and_then(|micros| Timestamp::from_microsecond(micros).ok());
-        } else if name == "SYSLOG_IDENTIFIER" {
+        } else if name == "SYSLOG_IDENTIFIER" || (name == "SYSTEMD_UNIT" && self.program.is_empty())
+        {
             truncate(value, MAX_NAME_BYTES).clone_into(&mut self.program);
         } else if Header::parse(value).is_some_and(|header| header.format.is_structured())
             && !name.starts_with("std")

@@ -12,6 +12,7 @@
 
 use std::io::Read;
 
+use super::Section;
 use super::export::{CsvHeader, Entry, journal_field, starts_journal_entry};
 use super::input::{BlockFilter, normalize_text, read_blocks};
 use super::json_export::JsonExport;
@@ -30,17 +31,44 @@ use crate::wrapper::{
 const CSV_HEADER_SEARCH_LINES: u64 = 5;
 const MAX_LABEL_BYTES: usize = 1024;
 
+/// The members in some files.
+#[derive(Default)]
+pub(super) struct Members<'c> {
+    pub(super) main: Vec<Segment<'c>>,
+    /// These count only if `main` has no line that etcd wrote.
+    pub(super) fallback: Vec<Segment<'c>>,
+}
+
+impl<'c> Members<'c> {
+    pub(super) fn has_member_log(&self) -> bool {
+        self.main
+            .iter()
+            .any(|it| it.scanner.stats.recognized_lines > it.scanner.stats.second_hand_lines)
+    }
+
+    pub(super) fn into_segments(mut self) -> Vec<Segment<'c>> {
+        if !self.has_member_log() {
+            self.main.append(&mut self.fallback);
+        }
+        self.main
+    }
+}
+
 /// Returns one segment for each member in the file. `template` is an empty scanner, cloned for each label.
 pub(super) fn read_file<'c>(
     catalogue: &'c Catalogue,
     template: Scanner<'c>,
+    section: Section,
     input: &mut dyn Read,
     filter: BlockFilter<'_>,
-) -> Result<Vec<Segment<'c>>, LogError> {
+) -> Result<Members<'c>, LogError> {
     let mut reader = FileReader {
         router: Router {
             catalogue,
             template,
+            section,
+            finished: Members::default(),
+            unrecognized_lines: 0,
             timelines: Vec::new(),
             timeline_index: 0,
             line_number: 0,
@@ -56,22 +84,18 @@ pub(super) fn read_file<'c>(
     };
     let bytes = read_blocks(input, filter, &mut |block| reader.read_block(block))?;
     reader.flush()?;
-    let mut segments = Vec::new();
-    for timeline in reader.router.timelines {
-        segments.extend(timeline.finish()?);
-    }
-    let (members, unrecognized): (Vec<_>, Vec<_>) = segments
-        .into_iter()
-        .partition(|segment| segment.scanner.stats.recognized_lines > 0);
-    let mut members = join_by_member(members)?;
-    let has_one_member = members.len() == 1;
+    reader.router.begin_section(Section::Unknown)?;
+    let (mut members, lines) = (reader.router.finished, reader.lines);
+    let has_one_member = members.main.len() + members.fallback.len() == 1;
     // Lines that belong to no member are counted in the first member's statistics.
-    let lines = reader.lines;
-    let first = members.first_mut().ok_or(LogError::NotALog { lines })?;
+    let first = members
+        .main
+        .iter_mut()
+        .chain(&mut members.fallback)
+        .next()
+        .ok_or(LogError::NotALog { lines })?;
     let stats = &mut first.scanner.stats;
-    for segment in &unrecognized {
-        stats.unrecognized_lines += segment.scanner.stats.unrecognized_lines;
-    }
+    stats.unrecognized_lines += reader.router.unrecognized_lines;
     if has_one_member {
         (stats.lines, stats.bytes) = (lines, bytes);
     }
@@ -105,15 +129,27 @@ impl FileReader<'_> {
                 .map_or(block.len(), |offset| start + offset);
             let line = &block[start..end];
             let line = strip_border(line.strip_suffix('\r').unwrap_or(line));
-            start = end + 1;
+            let line_start = std::mem::replace(&mut start, end + 1);
             self.lines += 1;
+            if matches!(line.as_bytes(), [b'=' | b'*', ..])
+                && let Some(section) = Section::after(line.trim_ascii_end())
+            {
+                self.flush()?;
+                self.router.begin_section(section)?;
+                continue;
+            }
+            if matches!(self.router.section, Section::Unrelated) {
+                continue;
+            }
             if let Layout::Wrapped(columns) = layout {
                 self.read_terminal_row(line, columns)?;
                 continue;
             }
             candidates.clear();
             while let Some(occurrence) = occurrences.next_if(|occurrence| occurrence.end < end) {
-                catalogue.add_candidate(occurrence, &mut candidates);
+                if occurrence.end >= line_start {
+                    catalogue.add_candidate(occurrence, &mut candidates);
+                }
             }
             self.router.line_number = self.lines;
             let truncated = matches!(layout, Layout::Truncated(columns) if width(line) == columns);
@@ -239,6 +275,10 @@ impl FileReader<'_> {
 struct Router<'c> {
     catalogue: &'c Catalogue,
     template: Scanner<'c>,
+    section: Section,
+    /// The members of the earlier sections.
+    finished: Members<'c>,
+    unrecognized_lines: u64,
     timelines: Vec<Timeline<'c>>,
     /// The timeline of the previous line.
     timeline_index: usize,
@@ -249,6 +289,30 @@ struct Router<'c> {
 }
 
 impl Router<'_> {
+    /// Ends the current section. Each gets its own timelines, because a restarted container has two in any order.
+    fn begin_section(&mut self, next: Section) -> Result<(), LogError> {
+        // A dump begins with Kubernetes objects, before any header.
+        let is_preamble = self.section == Section::Unknown && next != Section::Unknown;
+        let is_fallback = self.section.is_fallback() || is_preamble;
+        let members = if is_fallback {
+            &mut self.finished.fallback
+        } else {
+            &mut self.finished.main
+        };
+        for timeline in self.timelines.drain(..) {
+            for segment in timeline.finish()? {
+                match segment.scanner.stats.recognized_lines {
+                    0 if is_fallback => {}
+                    0 => self.unrecognized_lines += segment.scanner.stats.unrecognized_lines,
+                    _ => members.push(segment),
+                }
+            }
+        }
+        *members = join_by_member(std::mem::take(members))?;
+        (self.section, self.prefix_words) = (next, 0);
+        Ok(())
+    }
+
     /// Routes each line of an export's entry. The entry's fields supply the label, time and program.
     fn route_entry(&mut self, entry: &Entry) -> Result<(), LogError> {
         for line in normalize_text(entry.message.get().unwrap_or_default()).lines() {
@@ -263,6 +327,9 @@ impl Router<'_> {
             // A producer that the line's own wrapper names wins, unless the entry's program rules out etcd.
             if meta.producer == Producer::MaybeEtcd || producer == Producer::Irrelevant {
                 meta.producer = producer;
+            }
+            if producer == Producer::Unfamiliar {
+                unwrapped.judge_unfamiliar();
             }
             self.join_and_route(line, unwrapped)?;
         }
@@ -311,18 +378,24 @@ impl Router<'_> {
         if line.text.is_empty() || line.meta.is_irrelevant() {
             return Ok(());
         }
+        let label = match &self.section {
+            Section::Etcd(pod) | Section::OtherEtcd(pod) => pod,
+            Section::System if !is_system_evidence(line) => return Ok(()),
+            _ => &*line.label,
+        };
         let is_record = line.meta.header.format.is_structured();
         if is_record {
             self.prefix_words = line.prefix_words;
         }
         let current = self.timelines.get(self.timeline_index);
-        let is_same_timeline = current.is_some_and(|timeline| match &*line.label {
+        let is_same_timeline = current.is_some_and(|timeline| match label {
             // Unlabelled plain text, such as a stack trace, stays with the previous record.
             "" => timeline.label.is_empty() || !is_record,
             label => timeline.label == label,
         });
         if !is_same_timeline {
-            self.select_timeline(truncate(&line.label, MAX_LABEL_BYTES))?;
+            let label = truncate(label, MAX_LABEL_BYTES).to_owned();
+            self.select_timeline(&label)?;
         }
         if is_record && has_lost_line_break(&line.text, candidates) {
             return self.route_each_record(line);
@@ -375,4 +448,13 @@ fn has_lost_line_break(text: &str, candidates: &[Candidate]) -> bool {
     // A line that contains the word "panic" always has `ParseTrigger` among its candidates.
     let may_have_panic = candidates.contains(&Candidate::ParseTrigger);
     !candidates.is_empty() && find_next_record(text, may_have_panic).is_some()
+}
+
+/// A journal names the program of each line. Any other line of a node's log has to name etcd.
+fn is_system_evidence(line: &Unwrapped<'_>) -> bool {
+    let is_from_journal = !line.label.is_empty() && line.meta.undated_seconds.is_some();
+    is_from_journal
+        || line.meta.producer == Producer::Etcd
+        || line.is_report_about_etcd()
+        || line.text.contains("Serving securely on ")
 }

@@ -195,6 +195,7 @@ impl JsonExport {
                 parent.entry.message.merge(&entry.message);
                 parent.entry.label.merge(&entry.label);
                 parent.entry.time = parent.entry.time.or(entry.time);
+                parent.entry.object = parent.entry.object.take().or(entry.object);
                 Ok(())
             }
             _ if entry.message.get().is_some() => self.emit(entry, sink),
@@ -210,6 +211,15 @@ impl JsonExport {
     /// Passes `entry` to `sink`, with the best pod or host label from it or its surroundings.
     fn emit(&mut self, mut entry: Entry, sink: Sink<'_>) -> Result<(), LogError> {
         self.has_log_lines = true;
+        // The messages in a Kubernetes object's status and settings are not log lines.
+        if self
+            .stack
+            .iter()
+            .any(|it| matches!(it.name.as_str(), "status" | "spec"))
+            || entry.object.as_ref().is_some_and(|it| !it.contains("etcd"))
+        {
+            return Ok(());
+        }
         for outer in self.stack.iter().rev() {
             entry.label.merge(&outer.entry.label);
         }

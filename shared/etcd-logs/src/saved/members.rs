@@ -8,9 +8,11 @@ use std::io::Read;
 use jiff::Timestamp;
 use serde::Serialize;
 
+use super::Section;
+use super::file::Members;
 use super::file::read_file;
 use super::input::BlockFilter;
-use super::segment::{Segment, join_by_member};
+use super::segment::join_by_member;
 use crate::catalogue::{Catalogue, Platform};
 use crate::diagnosis::LogDiagnosis;
 use crate::error::LogError;
@@ -49,7 +51,7 @@ impl MemberLog {
 }
 
 /// What is known about a log file apart from its contents.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct LogFile<'a> {
     pub name: &'a str,
     /// Whether other files are read too. If so, each line that is quoted as evidence names its file.
@@ -57,31 +59,31 @@ pub struct LogFile<'a> {
     /// The pod or node, if the file's place in a bundle shows it. Ignored if the file has several members.
     pub member: Option<&'a str>,
     pub platform: Option<Platform>,
+    pub section: Section,
 }
 
 /// Saved logs of any number of members, in any order.
 pub struct SavedLogs<'c> {
     catalogue: &'c Catalogue,
     /// Each segment holds the scanned lines of one member from one file.
-    segments: Vec<Segment<'c>>,
+    segments: Members<'c>,
 }
 
 impl<'c> SavedLogs<'c> {
     pub fn new(catalogue: &'c Catalogue) -> Self {
         Self {
             catalogue,
-            segments: Vec::new(),
+            segments: Members::default(),
         }
     }
 
     /// Whether any file had lines that etcd itself wrote.
     pub fn has_member_log(&self) -> bool {
-        let mut stats = self.segments.iter().map(|segment| &segment.scanner.stats);
-        stats.any(|stats| stats.recognized_lines > stats.second_hand_lines)
+        self.segments.has_member_log()
     }
 
     pub fn extend(&mut self, other: Self) {
-        self.segments.extend(other.segments);
+        self.segments.main.extend(other.segments.into_segments());
     }
 
     /// Reads one file to its end. `filter` can remove pasted command output from its first and last block.
@@ -96,23 +98,24 @@ impl<'c> SavedLogs<'c> {
     ) -> Result<(), LogError> {
         let name = sanitize(file.name);
         let template = Scanner::new(self.catalogue, file.is_one_of_several.then(|| name.clone()));
-        let mut segments = read_file(self.catalogue, template, input, filter)?;
-        if let ([only], Some(member)) = (&mut segments[..], file.member) {
+        let mut segments = read_file(self.catalogue, template, file.section, input, filter)?;
+        if let ([only], Some(member)) = (&mut segments.main[..], file.member) {
             only.label = member.to_owned();
         }
-        for mut segment in segments {
+        for segment in segments.main.iter_mut().chain(&mut segments.fallback) {
             let stats = &mut segment.scanner.stats;
             stats.platform = stats.platform.or(file.platform);
             segment.files.push(name.clone());
-            self.segments.push(segment);
         }
+        self.segments.main.extend(segments.main);
+        self.segments.fallback.extend(segments.fallback);
         Ok(())
     }
 
     /// Diagnoses each member by its own lines, worst first. Fails if there are too many members.
     pub fn diagnose(self) -> Result<Vec<MemberLog>, LogError> {
         let mut members = Vec::new();
-        for segment in join_by_member(self.segments)? {
+        for segment in join_by_member(self.segments.into_segments())? {
             let label = Some(segment.label.as_str()).filter(|label| !label.is_empty());
             let id = segment.scanner.member_id();
             let member = label.or(segment.name()).or(id).map(sanitize);
@@ -144,7 +147,14 @@ impl Catalogue {
     /// # Errors
     /// See [`SavedLogs::read`].
     pub fn scan_reader(&self, mut input: impl Read) -> Result<Scan, LogError> {
-        let members = read_file(self, Scanner::new(self, None), &mut input, &mut |_| None)?;
+        let members = read_file(
+            self,
+            Scanner::new(self, None),
+            Section::Unknown,
+            &mut input,
+            &mut |_| None,
+        )?
+        .into_segments();
         let scans = members.into_iter().map(|member| member.scanner.finish());
         scans
             .max_by_key(|scan| self.diagnose(scan).verdict)

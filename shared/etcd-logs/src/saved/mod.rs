@@ -12,8 +12,10 @@ mod input;
 mod json_export;
 mod layout;
 mod members;
+mod section;
 mod segment;
 mod timeline;
 
 pub use input::BlockFilter;
 pub use members::{LogFile, MemberLog, SavedLogs};
+pub use section::Section;

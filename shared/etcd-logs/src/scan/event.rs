@@ -169,6 +169,10 @@ impl Scanner<'_> {
                 let ids = values.get("voters").map_or("", String::as_str).split(' ');
                 let ids = ids.filter_map(|id| id.parse::<u64>().ok());
                 self.voters = ids.take(MAX_MEMBERS).collect();
+                let (signatures, voters) = (self.catalogue.signatures(), &self.voters);
+                self.run.active.by_signature.retain(|index, tally| {
+                    signatures[*index].id != "zombie-members" || tally.remains_without(voters)
+                });
             }
             EventKind::Exit if !self.run.crashed() => {
                 // The supervisor gives no reason, so the list of matched signatures is empty.

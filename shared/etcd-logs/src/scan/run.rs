@@ -117,7 +117,7 @@ impl Run {
         self.summary.failure = None;
         self.summary.unreadable_warnings = 0;
         self.ready_time = time;
-        self.unknown_errors = UnknownErrors::default();
+        self.unknown_errors.resolve_all_but_membership();
         self.leadership.has_leader = Some(true);
         self.mark_working();
     }

@@ -14,12 +14,14 @@ use super::run::PEER_GROUP;
 use super::scanner::Scanner;
 use super::tally::Tally;
 use super::types::{Evidence, ExitReporter, Failure, Line, PanicTrace, SignatureMatch};
+use crate::catalogue::Writers;
 use crate::catalogue::{
     Candidate, NO_LEADER, Platform, ResolvingEvent, Severity, Signature, TextKind,
 };
 use crate::format::Record;
 use crate::line::{Format, Level, sanitize};
 use crate::wrapper::Producer;
+use crate::wrapper::{is_etcd_source, names_etcd, names_other_pod};
 
 /// Of several matching signatures, the one with the lowest `rank` is the cause. A fatal signature with a rank
 /// up to this value always ends etcd, whatever the line's log level.
@@ -112,11 +114,49 @@ impl Scanner<'_> {
                 }),
             }
         }
+        if !matches.is_empty() && !self.is_evidence(line, record, matches) {
+            matches.clear();
+            facts.has_problem_that_ends_etcd = false;
+        }
         // A generic message only introduces another error, so drop it if that error matched too.
         if matches.len() > 1 && matches.iter().any(|matched| !matched.is_generic) {
             matches.retain(|matched| !matched.is_generic);
         }
         facts
+    }
+
+    /// Whether the line's writer is one that its signatures accept.
+    fn is_evidence(
+        &self,
+        line: &Line<'_>,
+        record: &Record<'_>,
+        matches: &[SignatureMatch],
+    ) -> bool {
+        let (format, text) = (record.header.format, line.text);
+        if matches
+            .iter()
+            .any(|it| self.catalogue.signatures()[it.signature_index].writers == Writers::Any)
+        {
+            return format != Format::Plain || !names_other_pod(text);
+        }
+        let is_own = match (line.meta.producer, format) {
+            (Producer::Etcd | Producer::Rancher, _) => true,
+            // Its other lines were selected by their topic.
+            (Producer::Kubernetes, _) => !record.header.is_fatal(),
+            // etcdctl exits with `Error: `, and a fragment of a record keeps its source location.
+            (_, Format::Plain) => {
+                self.has_bare_messages
+                    || text.starts_with("Error: ")
+                    || text
+                        .split(['"', ' ', '\t'])
+                        .any(|it| it.contains(".go:") && is_etcd_source(it))
+            }
+            (_, Format::GoLog) => {
+                record.header.level.is_some() || record.message.starts_with("http")
+            }
+            _ => record.source.is_none_or(is_etcd_source),
+        };
+        is_own || names_etcd(text)
     }
 
     /// Whether the line's log level, `panic` or `fatal`, shows that etcd's process exits.

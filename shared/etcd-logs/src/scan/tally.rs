@@ -60,6 +60,13 @@ pub(super) struct Tally {
 }
 
 impl Tally {
+    /// Forgets these peers, and returns whether any line is about another.
+    pub(super) fn remains_without(&mut self, peers: &[u64]) -> bool {
+        self.peers
+            .retain(|it| !u64::from_str_radix(it, 16).is_ok_and(|id| peers.contains(&id)));
+        self.has_lines_without_peer || !self.peers.is_empty()
+    }
+
     /// Starts a tally with `line` as its first evidence. Call [`Self::add`] to count that line.
     pub(super) fn new(line: &Line<'_>, time: Option<Timestamp>, file: Option<String>) -> Self {
         Self {

@@ -41,7 +41,11 @@ impl UnknownErrors {
                 .filter(|word| !word.contains(|c: char| c.is_ascii_digit()))
                 .take(8)
                 .collect(),
-            min_count: if is_error { 3 } else { 5 },
+            min_count: match is_error {
+                true if is_about_membership(record) => 1,
+                true => 3,
+                false => 5,
+            },
             is_about_peer: record
                 .source
                 .is_some_and(|name| name.starts_with("rafthttp")),
@@ -51,6 +55,10 @@ impl UnknownErrors {
 
     pub(super) fn append(&mut self, later: Self) {
         later.0.into_iter().for_each(|error| self.insert(error));
+    }
+
+    pub(super) fn resolve_all_but_membership(&mut self) {
+        self.0.retain(|error| error.min_count == 1);
     }
 
     pub(super) fn resolve_peer_errors(&mut self) {
@@ -63,7 +71,8 @@ impl UnknownErrors {
             error.hit.count += existing.count;
             error.hit.first = existing.first;
         } else if self.0.len() == MAX_MESSAGES {
-            self.0.remove(0);
+            self.0
+                .remove(self.0.iter().position(|it| it.min_count > 1).unwrap_or(0));
         }
         self.0.push(error);
     }
@@ -81,6 +90,24 @@ impl UnknownErrors {
         };
         let errors = self.0.into_iter();
         let frequent = errors.filter(|error| error.hit.count >= error.min_count);
-        frequent.map(|error| error.hit).filter(recurs).collect()
+        frequent
+            .filter(|error| error.min_count == 1 || recurs(&error.hit))
+            .map(|error| error.hit)
+            .collect()
     }
+}
+
+/// Members that disagree about the membership keep working, and log no second error.
+fn is_about_membership(record: &Record<'_>) -> bool {
+    let topics = [
+        "membership",
+        "configuration change",
+        "conf change",
+        "ConfChange",
+        "learner",
+    ];
+    record.source.is_some_and(|it| it.contains("membership"))
+        || record
+            .texts()
+            .any(|text| topics.iter().any(|it| text.contains(it)))
 }

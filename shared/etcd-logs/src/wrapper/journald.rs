@@ -99,7 +99,7 @@ fn program_in_tag(word: &str, is_syslog: bool) -> Option<&str> {
 /// `MaybeEtcd`, so that it is scanned as if it had no header.
 pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
     let contains_any = |words: &[&str]| words.iter().any(|word| text.contains(word));
-    match program {
+    match program.trim_end_matches(".service") {
         "etcd" => Producer::Etcd,
         "kernel" if contains_any(&["(etcd)", "task=etcd,", "(k3s-server)", "task=k3s-server,"]) => {
             Producer::MaybeEtcd
@@ -131,6 +131,12 @@ pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
         }
         // These embed etcd or pass its output on.
         "k3s" | "rke2" | "k0s" | "docker" | "podman" | "conmon" | "sh" | "bash" | "env" => {
+            Producer::MaybeEtcd
+        }
+        _ if ["k3s", "rke2", "k0s", "kube-apiserver"]
+            .iter()
+            .any(|it| program.starts_with(it)) =>
+        {
             Producer::MaybeEtcd
         }
         _ if program.contains("etcd") => Producer::Etcd,

@@ -6,8 +6,11 @@ use std::borrow::Cow;
 
 use jiff::Timestamp;
 
+use super::{is_etcd_source, names_etcd};
 use super::{journald, prefix, runtime};
 use crate::format::Header;
+use crate::format::Record;
+use crate::line::Format;
 use crate::line::{Wrapper, truncate};
 use crate::matching::MAX_SEARCHED_BYTES;
 
@@ -159,7 +162,36 @@ impl<'l> Unwrapped<'l> {
         if meta.producer == Producer::MaybeEtcd {
             meta.producer = outer.producer;
         }
+        if outer.producer == Producer::Unfamiliar {
+            self.judge_unfamiliar();
+        }
         self
+    }
+
+    /// Drops the line of a program with an unfamiliar name, unless that may be etcd or the line concerns etcd.
+    #[cold]
+    pub(crate) fn judge_unfamiliar(&mut self) {
+        let header = self.meta.header;
+        let is_relevant = match self.meta.producer {
+            Producer::Etcd => true,
+            _ if header.format.is_structured() => Record::parse(&self.text, header)
+                .source
+                .is_some_and(is_etcd_source),
+            _ => self.is_report_about_etcd(),
+        };
+        if !is_relevant {
+            self.meta.producer = Producer::Irrelevant;
+        }
+    }
+
+    /// Whether a line that neither etcd, k3s nor RKE2 wrote is evidence about etcd.
+    pub(crate) fn is_report_about_etcd(&self) -> bool {
+        match (self.meta.producer, self.meta.header.format) {
+            (Producer::Rancher | Producer::RancherExit, _) => false,
+            (_, Format::Plain) => names_etcd(&self.text),
+            // etcd's client library writes this in the format of the server.
+            _ => self.text.contains("retrying of "),
+        }
     }
 }
 

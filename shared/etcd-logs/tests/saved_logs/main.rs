@@ -73,6 +73,7 @@ fn read_files(files: &[(&str, impl AsRef<[u8]>)]) -> Result<Vec<MemberLog>, LogE
     let mut logs = SavedLogs::new(catalogue().unwrap());
     for (name, bytes) in files {
         let file = LogFile {
+            section: etcd_logs::Section::Unknown,
             name,
             is_one_of_several: files.len() > 1,
             ..LogFile::default()

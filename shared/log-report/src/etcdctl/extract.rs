@@ -8,6 +8,7 @@ use memchr::memmem;
 use model::{Alarm, MemberId};
 
 use super::row::{Row, alarm_kind, parse_alarms};
+use super::talos::Table;
 use super::{json, text};
 
 const NO_MEMBER: MemberId = MemberId(0);
@@ -32,6 +33,11 @@ pub(crate) fn may_be_etcdctl_output(text: &[u8]) -> bool {
         "\"cluster_id\"",
         "\"health\"",
         "\"alarms\"",
+        "\"peerURLs\"",
+        // The tables of talosctl.
+        "RAFT APPLIED INDEX",
+        "PEER URLS",
+        "  ALARM",
     ];
     // `{}` is an empty alarm list in JSON.
     text.trim_ascii() == b"{}"
@@ -48,6 +54,7 @@ pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<
     }
     let (mut rows, mut retry_lines) = (Vec::new(), Vec::new());
     let mut has_json = false;
+    let mut table = None;
     let (mut other_text, mut rest) = (String::new(), text);
     while let Some(raw_line) = rest.split_inclusive('\n').next() {
         let line = raw_line.trim();
@@ -58,7 +65,23 @@ pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<
             consumed = &rest[..length];
         } else if line.starts_with('{') && line.contains("retrying of unary invoker failed") {
             retry_lines.push(line);
-        } else if text::parse_line(line, &mut rows).is_none() && !is_prompt_or_summary(line) {
+        } else if let Some(header) = Table::from_header(line) {
+            table = Some(header);
+        } else if let Some(row) = table.as_ref().and_then(|it| it.parse_row(line)) {
+            rows.push(row);
+        } else if is_prompt_or_summary(line) {
+            let changes_members = [
+                "member add",
+                "member remove",
+                "member promote",
+                "member update",
+                "remove-member",
+                "etcd leave",
+            ]
+            .iter()
+            .any(|it| line.contains(it));
+            rows.extend((!rows.is_empty()).then_some(Row::Command { changes_members }));
+        } else if text::parse_line(line, &mut rows).is_none() {
             other_text.push_str(raw_line.trim_end_matches('\n'));
         }
         // Keep the line breaks, so that the report cites the right line numbers.
@@ -71,9 +94,11 @@ pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<
         return None;
     }
     let output = output.get_or_insert_default();
+    output.is_from_talos |= table.is_some();
     for row in rows {
         add_row(output, row, &retry_lines);
     }
+    end_member_list(output);
     output.reached_etcd().then_some(other_text)
 }
 
@@ -91,7 +116,10 @@ fn parse_json_document(first_line: &str, text: &str) -> Option<(Vec<Row>, usize)
 /// Whether a line is a pasted etcdctl command, or the last line of a failed `endpoint health`.
 fn is_prompt_or_summary(line: &str) -> bool {
     let is_prompt = |(before, _): (&str, &str)| before.is_empty() || before.contains(['$', '#']);
-    line == "Error: unhealthy cluster" || line.split_once("etcdctl ").is_some_and(is_prompt)
+    line == "Error: unhealthy cluster"
+        || ["etcdctl ", "talosctl "]
+            .iter()
+            .any(|it| line.split_once(it).is_some_and(is_prompt))
 }
 
 /// Returns the results for `endpoint`, and adds an empty entry if there is none.
@@ -116,13 +144,33 @@ fn real_reason(endpoint: &str, error: String, retry_lines: &[&str]) -> String {
     reason.map_or(error, sanitize)
 }
 
-/// Adds a result to `output`. It replaces an earlier one for the same member or endpoint.
+fn end_member_list(output: &mut EtcdctlOutput) {
+    output.member_lists.retain(|it| !it.is_empty());
+    output.member_lists.dedup();
+    output.member_lists.push(Vec::new());
+}
+
+/// Adds a result to `output`. It replaces an earlier one for the same endpoint.
 fn add_row(output: &mut EtcdctlOutput, row: Row, retry_lines: &[&str]) {
     match row {
         Row::Member(member) => {
-            output.members.retain(|existing| existing.id != member.id);
-            output.members.push(member);
+            if output
+                .member_lists
+                .last()
+                .is_none_or(|list| list.iter().any(|it| it.id == member.id))
+            {
+                end_member_list(output);
+            }
+            output
+                .member_lists
+                .last_mut()
+                .into_iter()
+                .for_each(|list| list.push(member.clone()));
         }
+        Row::Command {
+            changes_members: true,
+        } => output.member_lists.clear(),
+        Row::Command { .. } => end_member_list(output),
         Row::Alarm(alarm) => output.alarms.push(alarm),
         Row::Status(endpoint, status) => {
             let mut status = status.map_err(|error| real_reason(&endpoint, error, retry_lines));
@@ -157,9 +205,11 @@ fn add_row(output: &mut EtcdctlOutput, row: Row, retry_lines: &[&str]) {
 
 /// Adds the results of one `file` to `output`, which holds those of its whole directory.
 pub(crate) fn merge(output: &mut EtcdctlOutput, file: EtcdctlOutput) -> Result<(), LogError> {
-    if !file.members.is_empty() {
-        output.members = file.members;
-    }
+    output
+        .member_lists
+        .extend(file.member_lists.into_iter().filter(|it| !it.is_empty()));
+    output.member_lists.dedup();
+    output.is_from_talos |= file.is_from_talos;
     let alarms = &mut output.alarms;
     alarms.extend(file.alarms);
     // An alarm without a member sorts last, and is dropped if there is another of its kind.
@@ -170,7 +220,11 @@ pub(crate) fn merge(output: &mut EtcdctlOutput, file: EtcdctlOutput) -> Result<(
         existing.status = new.status.or(existing.status.take());
         existing.health = new.health.or(existing.health.take());
     }
-    let member_count = output.members.len().max(output.answers.len());
+    let member_count = output
+        .member_lists
+        .iter()
+        .map(Vec::len)
+        .fold(output.answers.len(), usize::max);
     // Each member can have two alarms, NOSPACE and CORRUPT.
     if member_count > MAX_MEMBERS || output.alarms.len() / 2 > MAX_MEMBERS {
         return Err(LogError::TooManyMembers);

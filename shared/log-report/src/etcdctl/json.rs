@@ -14,18 +14,30 @@ pub(super) fn parse_rows(document: &Value) -> Option<Vec<Row>> {
         members.iter().map(parse_member).collect()
     } else if let Some(alarms) = document["alarms"].as_array() {
         Some(alarms.iter().map(parse_alarm).collect())
+    } else if let Some(row) = parse_element(document) {
+        // `jq '.[]'` prints one document for each element.
+        Some(vec![row])
     } else if let Some(fields) = document.as_object() {
         // An empty alarm list has at most a header.
         fields.keys().all(|name| name == "header").then(Vec::new)
     } else {
-        document.as_array()?.iter().map(parse_endpoint).collect()
+        document.as_array()?.iter().map(parse_element).collect()
     }
+}
+
+fn parse_element(value: &Value) -> Option<Row> {
+    parse_endpoint(value).or_else(|| parse_member(value))
 }
 
 /// Reads a number, which the gateway writes as a decimal string.
 fn number(value: &Value) -> u64 {
     let from_string = || value.as_str()?.parse::<u64>().ok();
-    value.as_u64().or_else(from_string).unwrap_or(0)
+    // jq before 1.7 can write an ID with an exponent.
+    value
+        .as_u64()
+        .or_else(from_string)
+        .or_else(|| Some(value.as_f64()? as u64))
+        .unwrap_or(0)
 }
 
 /// Reads an ID. A string of up to 16 digits is taken for `--hex` output, as decimal IDs are rarely so short.
@@ -73,7 +85,10 @@ fn parse_endpoint(value: &Value) -> Option<Row> {
             .ok_or_else(|| text(&value["error"]));
         return Some(Row::Health(text(value.get("endpoint")?), health));
     }
-    let (status, header) = (&value["Status"], value["Status"].get("header")?);
+    let status = value
+        .get("Status")
+        .or(value.get("raftIndex").and(Some(value)))?;
+    let header = status.get("header")?;
     let signed = |value| i64::try_from(number(value)).unwrap_or(0);
     let status = Status {
         header: ResponseHeader {
@@ -94,5 +109,8 @@ fn parse_endpoint(value: &Value) -> Option<Row> {
         is_learner: status["isLearner"] == true,
         storage_version: text(&status["storageVersion"]),
     };
-    Some(Row::Status(text(value.get("Endpoint")?), Ok(status)))
+    let name = value
+        .get("Endpoint")
+        .map_or_else(|| status.header.member_id.to_string(), text);
+    Some(Row::Status(name, Ok(status)))
 }

@@ -6,6 +6,7 @@
 mod extract;
 mod json;
 mod row;
+mod talos;
 mod text;
 
 pub(crate) use extract::{extract, may_be_etcdctl_output, merge};

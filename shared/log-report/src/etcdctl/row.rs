@@ -11,6 +11,10 @@ pub(super) enum Row {
     /// An endpoint with the result of its health check.
     Health(String, Result<(), String>),
     Alarm(Alarm),
+    /// A pasted command. It ends a member list, and one that changes the members makes the earlier lists obsolete.
+    Command {
+        changes_members: bool,
+    },
 }
 
 pub(super) fn alarm_kind(text: &str) -> AlarmKind {

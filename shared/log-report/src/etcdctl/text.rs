@@ -151,7 +151,7 @@ fn parse_status(member_id: MemberId, version: &str, cells: &[&str]) -> Option<St
 }
 
 /// Parses a size such as `2.1 GB`.
-fn parse_size(text: &str) -> Option<i64> {
+pub(super) fn parse_size(text: &str) -> Option<i64> {
     let (number, unit) = text.split_once(' ')?;
     let units = ["B", "kB", "MB", "GB", "TB"];
     let power = units.iter().position(|known| *known == unit)? as i32;

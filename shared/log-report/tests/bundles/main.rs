@@ -4,10 +4,12 @@
 //! m2. etcdctl's output was saved at each stage. The bundles are built here, in the collectors' layouts.
 #![allow(clippy::unwrap_used)] // also in helper functions
 
+mod comparisons;
 mod conclusions;
 mod etcdctl;
 mod layouts;
 mod limits;
+mod writers;
 
 use std::fs;
 use std::io::Write as _;

@@ -96,7 +96,7 @@ impl DiscoveredNodes {
     }
 
     /// Fails if every connection has been lost, because healthy members would then appear to be down.
-    pub(crate) fn check_connections(&self) -> Result<(), ShownError> {
+    pub fn check_connections(&self) -> Result<(), ShownError> {
         let nodes = self.all();
         if nodes.is_empty() || nodes.iter().any(|node| node.connected_machine().is_some()) {
             return Ok(());
