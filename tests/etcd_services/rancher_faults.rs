@@ -158,13 +158,16 @@ fn fill(operator: &Operator) {
 fn cure_full_database(name: &str, style: Style) {
     let operator = &Operator::new(name, [style; 3]);
     fill(operator);
-    let report = until("the restarts", PATIENCE, || {
-        let report = operator.health();
-        (report["healthy_members"].as_array().unwrap().len() < 2)
-            .then_some(report)
-            .ok_or_else(String::new)
+    until("the restarts", PATIENCE, || {
+        // The workload keeps writing, although each start disarms an alarm.
+        let _ = operator.lab.fill(30..31);
+        operator
+            .lab
+            .shell(2, "! pgrep -f '^(etcd|k3s server) --config'")
+            .map_err(|it| it.to_string())
     })
     .unwrap();
+    let report = operator.health();
     assert_eq!(ids(&report)[0], "alarm-nospace", "{:#}", report["findings"]);
     follow_plan(operator, &report);
     operator.lab.fill(30..35).unwrap();

@@ -206,9 +206,7 @@ fn connection_cause(
     let observed = member.observed;
     let has_served = observed.answered() || member.log()?.diagnosis.state == MemberState::Serving;
     // An invalid certificate has its own refusal and its own override.
-    let mut handshakes = [&observed.peer_tls, &observed.client_tls].into_iter();
-    let has_bad_cert =
-        handshakes.any(|tls| tls.value().is_some_and(|tls| tls.rejection().is_some()));
+    let has_bad_cert = view.certificate_rejection(member).is_some();
     if has_served || has_bad_cert || !view.quorum_holds() {
         return None;
     }

@@ -187,9 +187,7 @@ fn cluster_founded_again(candidate: &Candidate<'_>, cluster_revision: i64) -> Op
 
 fn invalid_certificate(candidate: &Candidate<'_>) -> Option<Refusal> {
     let observed = candidate.member()?.observed;
-    let why = [&observed.peer_tls, &observed.client_tls]
-        .into_iter()
-        .find_map(|tls| tls.value()?.rejection())?;
+    let why = candidate.view.certificate_rejection(candidate.member()?)?;
     let sentence = format!("the certificate of {} is not valid: {why}", observed.label);
     let remedy = "Renew it with the tools of your distribution first.";
     let id = RefusalId::CertificateAddress;

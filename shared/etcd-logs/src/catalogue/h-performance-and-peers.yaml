@@ -50,7 +50,7 @@ signatures:
       - text: "range_begin:{key:any}; range_end:{end:any}; response_count:{keys:int};"
         kind: any
         in: "etcd 3.5.0 .. etcd 3.7.1"
-        except: ["range_end:;"]
+        except: ["range_end:;", "response_count:0;"]
         steps:
           - "range keys from bolt db"
           - "range keys from in-memory index tree"

@@ -252,6 +252,7 @@ signatures:
       # A member that joined after the last snapshot causes this too. It is dismissed once raft lists it.
       - text: "ID:{peer:hex} RaftAttributes:"
         kind: any
+        in: "etcd 3.6.4 .. etcd 3.6.14"
         needs: ["Detected member only in v3store"]
         except: ["IsLearner:true"]
       - text: "Failed to sync learner promotion for v3store"

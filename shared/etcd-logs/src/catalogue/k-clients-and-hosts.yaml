@@ -565,7 +565,7 @@ signatures:
     severity: info
     rank: 91
     origin: other
-    writers: etcd
+    writers: any
     title: "a client canceled a connection that it no longer needed"
     meaning: >-
       The API server of Kubernetes 1.34 logs this every few seconds while etcd is healthy. The

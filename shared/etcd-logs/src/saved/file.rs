@@ -455,6 +455,7 @@ fn is_system_evidence(line: &Unwrapped<'_>) -> bool {
     let is_from_journal = !line.label.is_empty() && line.meta.undated_seconds.is_some();
     is_from_journal
         || line.meta.producer == Producer::Etcd
+        || line.is_etcd_record()
         || line.is_report_about_etcd()
         || line.text.contains("Serving securely on ")
 }

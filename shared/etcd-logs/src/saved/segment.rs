@@ -31,6 +31,20 @@ impl Segment<'_> {
             && self.scanner.shows_problems_of(&other.scanner)
     }
 
+    /// Whether this is the end of a container's log that lacks its start, and `earlier` is its stopped predecessor.
+    fn is_later_run_than(&self, earlier: &Self) -> bool {
+        let (stats, end) = (&self.scanner.stats, earlier.scanner.stats.last_time);
+        !self.label.is_empty()
+            && earlier.scanner.has_exited()
+            && stats.starts == 0
+            && stats.format.is_some()
+            && stats.second_hand_lines == 0
+            && stats
+                .first_time
+                .zip(end)
+                .is_some_and(|(first, end)| first.duration_since(end).as_secs() > 30)
+    }
+
     /// Whether one member wrote both segments. Returns false when in doubt, because joining them would
     /// let one member's recovery hide another member's crash.
     pub(super) fn is_same_member(&self, later: &Self) -> bool {
@@ -72,7 +86,7 @@ pub(super) fn join_by_member(mut segments: Vec<Segment<'_>>) -> Result<Vec<Segme
     for segment in segments {
         if let Some(member) = members.iter_mut().rfind(|it| it.is_same_member(&segment)) {
             // If one is a copy of part of the other, keep the larger, so that no line counts twice.
-            if segment.contains(member) {
+            if segment.contains(member) || segment.is_later_run_than(member) {
                 member.scanner = segment.scanner;
             } else if !member.contains(&segment) {
                 member.scanner.append(segment.scanner);

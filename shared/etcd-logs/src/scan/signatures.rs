@@ -146,7 +146,8 @@ impl Scanner<'_> {
             // etcdctl exits with `Error: `, and a fragment of a record keeps its source location.
             (_, Format::Plain) => {
                 self.has_bare_messages
-                    || text.starts_with("Error: ")
+                    || (text.starts_with("Error: ")
+                        || text.ends_with(" Error: context deadline exceeded"))
                     || text
                         .split(['"', ' ', '\t'])
                         .any(|it| it.contains(".go:") && is_etcd_source(it))

@@ -174,14 +174,18 @@ impl<'l> Unwrapped<'l> {
         let header = self.meta.header;
         let is_relevant = match self.meta.producer {
             Producer::Etcd => true,
-            _ if header.format.is_structured() => Record::parse(&self.text, header)
-                .source
-                .is_some_and(is_etcd_source),
+            _ if header.format.is_structured() => self.is_etcd_record(),
             _ => self.is_report_about_etcd(),
         };
         if !is_relevant {
             self.meta.producer = Producer::Irrelevant;
         }
+    }
+
+    pub(crate) fn is_etcd_record(&self) -> bool {
+        Record::parse(&self.text, self.meta.header)
+            .source
+            .is_some_and(is_etcd_source)
     }
 
     /// Whether a line that neither etcd, k3s nor RKE2 wrote is evidence about etcd.

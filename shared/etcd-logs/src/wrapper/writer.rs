@@ -68,7 +68,8 @@ pub(crate) fn names_etcd(text: &str) -> bool {
     ];
     // A failed request to the API server can name etcd's pod, and says nothing about etcd.
     NAMES.iter().any(|it| text.contains(it))
-        || ((text.contains("etcd") || text.contains("ETCD")) && !text.contains("/api/v1/"))
+        || ((["etcd", "Etcd", "ETCD"].iter().any(|it| text.contains(it)))
+            && !text.contains("/api/v1/"))
 }
 
 /// Whether this is an event about another pod, as `kubectl get events` prints it.

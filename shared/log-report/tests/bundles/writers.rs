@@ -201,3 +201,25 @@ fn only_some_single_lines_withhold_sound() {
         3
     );
 }
+
+#[test]
+fn a_stopped_container_does_not_hide_its_successor() {
+    let line = |time, message| {
+        format!(
+            "==> etcd [{time}] <==\n{{\"level\":\"info\",\"ts\":\"2030-03-04T{time}:00:00Z\",\"msg\":\"{message}\"}}\n"
+        )
+    };
+    let stop = line("10", "received signal; shutting down");
+    assert_eq!(
+        diagnose_file(line("11", "saved snapshot") + &stop)
+            .unwrap()
+            .exit_code(),
+        0
+    );
+    assert_eq!(
+        diagnose_file(line("09", "saved snapshot") + &stop)
+            .unwrap()
+            .exit_code(),
+        3
+    );
+}

@@ -52,7 +52,8 @@ fn build_manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
         .filter_map(|url| url_host(url));
     let mut healthy_peers = Vec::from_iter(healthy_peers);
     // A recovery blocks every server that it reaches, so one that accepts a connection is in the new cluster.
-    if base::stamp::of_recovery(request.run_id).is_some() {
+    let is_recovery = base::stamp::of_recovery(request.run_id).is_some();
+    if is_recovery {
         let processes = request
             .observation
             .members
@@ -71,6 +72,7 @@ fn build_manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
         rancher,
         peer_urls: request.target.peer_urls.clone(),
         healthy_peers,
+        is_recovery,
         nodes: request.settings.nodes.clone(),
         aside_dir: request.aside_dir.map(str::to_owned),
         version: version.into(),

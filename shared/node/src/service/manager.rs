@@ -12,6 +12,7 @@ use base::stop_flag::StopFlag;
 use cluster::access::{file_tail, pod_logs};
 use machine::systemd::GUARD_DROP_IN;
 use model::Distribution;
+use planner::RefusalId;
 use serde_json::json;
 
 use super::drop_ins::{self, NewFile};
@@ -58,8 +59,16 @@ impl MemberManager for ServiceManager {
                 "#!/bin/sh\nset -e\n[ {wal_test} {wal} ] || {{ echo '{problem}' >&2; exit 1; }}\n{commands}\n"
             )
         };
-        let files = self.join_files(&service, settings).await?;
-        let mut join_commands: Vec<_> = files.iter().flat_map(NewFile::write_commands).collect();
+        let mut join_commands: Vec<_> = match self.join_files(&service, settings).await {
+            // A recovery saves this while no server runs.
+            Err(NodeError::Refused(it)) if it.id == RefusalId::JoinServer && self.is_recovery => {
+                vec![
+                    "echo 'No server to join was known. Resume the recovery instead.' >&2; exit 1"
+                        .to_owned(),
+                ]
+            }
+            files => files?.iter().flat_map(NewFile::write_commands).collect(),
+        };
         join_commands
             .extend(self.move_manifest_command(&base::stamp::stamp(jiff::Timestamp::now())));
         Ok(MemberDefinition {

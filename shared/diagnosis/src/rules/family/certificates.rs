@@ -243,6 +243,28 @@ fn foreign_issuers(ports: &[Port<'_>], kind: &str, findings: &mut Vec<Finding>) 
     }
 }
 
+impl<'a> ClusterView<'a> {
+    /// Why one of the member's certificates is invalid. Only the clients' CA is known, so a peer certificate
+    /// from another CA passes if a healthy member has one from that CA too.
+    pub(crate) fn certificate_rejection(&self, member: &MemberView<'a>) -> Option<&'a String> {
+        let foreign_issuer = |it: &MemberView<'a>| {
+            let tls = it.observed.peer_tls.value()?;
+            tls.rejection()
+                .filter(|it| says_unknown_ca(it))
+                .and(Some(&tls.chain.first()?.issuer))
+        };
+        let mut others = self
+            .voters()
+            .filter(|it| it.health.is_healthy() && it.id() != member.id());
+        let has_peer_ca = foreign_issuer(member)
+            .is_some_and(|own| others.any(|it| foreign_issuer(it) == Some(own)));
+        let peer = member.observed.peer_tls.value().filter(|_| !has_peer_ca);
+        peer.into_iter()
+            .chain(member.observed.client_tls.value())
+            .find_map(TlsObservation::rejection)
+    }
+}
+
 /// Matches our own message for an unknown CA, and those of rustls and Go.
 fn says_unknown_ca(reason: &str) -> bool {
     let reason = reason.to_lowercase();
