@@ -34,8 +34,10 @@ fn ids(report: &Value) -> Vec<&str> {
 }
 
 fn run_printed(operator: &Operator, command: &str) {
-    match command.strip_prefix("kubectl etcd-replace ") {
-        Some(arguments) if arguments.starts_with("resume") => operator.replace(arguments, 0, &[]),
+    match command
+        .strip_prefix("kubectl etcd-replace ")
+        .or(command.strip_prefix("kubectl-etcd_replace "))
+    {
         Some(arguments) => operator.replace(&format!("{arguments} --yes"), 0, &[]),
         None => {
             println!("$ {command}");
@@ -238,7 +240,7 @@ fn follow_restore_steps(operator: &Operator, text: &str) {
                 drop(operator.shell(node.unwrap(), command))
             }
             Some(resume) => {
-                operator.replace("rollback", REFUSED, &["too-late"]);
+                operator.replace("rollback --yes", REFUSED, &["too-late"]);
                 run_printed(operator, resume);
             }
             None => {
@@ -281,7 +283,7 @@ fn recover_acknowledged_writes(operator: &Operator) {
         &["--etcd-binary", "curl"],
     );
     prepare_restore(operator);
-    operator.replace("rollback", 0, &["rolled back"]);
+    operator.replace("rollback --yes", 0, &["rolled back"]);
     let steps = prepare_restore(operator);
     operator.assert_start_is_blocked(2);
     assert!(
@@ -289,7 +291,7 @@ fn recover_acknowledged_writes(operator: &Operator) {
             .to_string()
             .contains("etcd-replace resume")
     );
-    operator.replace("resume", REFUSED, &["must now restore it"]);
+    operator.replace("resume --yes", REFUSED, &["must now restore it"]);
     follow_restore_steps(operator, &steps);
     assert!(!written.acknowledged.is_empty());
     for node in 0..3 {

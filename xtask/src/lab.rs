@@ -54,6 +54,9 @@ pub struct Up {
     /// Run etcd as systemd services, until this command is interrupted
     #[arg(long, conflicts_with_all = ["kubeadm", "etcd", "root", "nodes", "api", "bare_image", "engine", "network"])]
     systemd: bool,
+    /// Run the stand-in for this distribution on the systemd nodes
+    #[arg(long, requires = "systemd", value_parser = ["k3s", "rke2"])]
+    stand_in: Option<String>,
     /// Number of etcd members
     #[arg(long, default_value_t = 3)]
     members: usize,
@@ -133,7 +136,12 @@ impl Which {
 
 impl Up {
     fn run_systemd(&self, printer: Printer) -> Result<(), ShownError> {
-        let styles = vec![lab::Style::Etcdadm; self.members.max(1)];
+        let style = match self.stand_in.as_deref() {
+            None => lab::Style::Etcdadm,
+            Some("k3s") => lab::Style::K3s,
+            Some(_) => lab::Style::Rke2,
+        };
+        let styles = vec![style; self.members.max(1)];
         let lab = lab::ServiceLab::up(&self.which.name, &styles)?;
         printer.data(&format!(
             "directory    {0}\nssh          {0}/bin/ssh\n",
