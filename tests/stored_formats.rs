@@ -176,3 +176,9 @@ fn the_journal_of_a_restart_is_read() {
     parse_whole::<operations::restart::Record>(&read(run.folder.join("restart.json")));
     assert_eq!(run.choices.repair.unwrap().tried.len(), 1);
 }
+
+/// The optional fields `site` and `snapshot_on_node` were added to a recorded line by hand.
+#[test]
+fn the_site_and_the_snapshot_place_of_a_run_are_read() {
+    parse_whole::<Entry>(&read(fixture("../format-site/journal.jsonl")));
+}

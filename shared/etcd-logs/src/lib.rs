@@ -45,7 +45,7 @@ pub use saved::{BlockFilter, LogFile, MemberLog, SavedLogs, Section};
 pub use scan::{
     Evidence, ExitReporter, Failure, Hit, Identity, LogStats, PanicTrace, RunSummary, Scan,
 };
-pub use wrapper::parse_line;
+pub use wrapper::{is_etcd_tool, parse_line};
 
 /// The TLS server name of a handshake that only reads a certificate. etcd logs it when it rejects that
 /// handshake, so the line can be told from the error of a real client.

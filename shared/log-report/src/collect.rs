@@ -171,6 +171,7 @@ impl Collector<'_> {
             },
             platform: platform(&name),
             section: match kind {
+                BundleFileKind::SystemLog if self.logs.has_member_log() => Section::NodeEvents,
                 BundleFileKind::SystemLog => Section::System,
                 BundleFileKind::OtherEtcd(pod) => Section::OtherEtcd(pod.to_owned()),
                 _ => Section::Unknown,
@@ -217,10 +218,7 @@ impl Visitor for Collector<'_> {
         if self.etcd_file_count > MAX_FILES || self.error.is_some() {
             return false;
         }
-        match kind_of(path, &self.full_path(path)) {
-            BundleFileKind::SystemLog => !self.logs.has_member_log(),
-            kind => kind != BundleFileKind::Unrelated,
-        }
+        kind_of(path, &self.full_path(path)) != BundleFileKind::Unrelated
     }
 
     /// Reads one file. In a bundle, only `TooManyMembers` ends the command. After any other error
@@ -250,6 +248,14 @@ impl Visitor for Collector<'_> {
         }
         match self.read(path, kind, contents) {
             Ok(()) => self.etcd_file_count += 1,
+            // Otherwise the previous container would count as the current one.
+            Err(LogError::Empty)
+                if matches!(kind, BundleFileKind::Log(Some(_)))
+                    && !path.contains("previous")
+                    && !path.contains("insecure") =>
+            {
+                self.record_unreadable_file(path, "it is empty")
+            }
             Err(LogError::Empty | LogError::NotALog { .. }) => {}
             Err(LogError::NotText { .. }) if is_unknown => {}
             Err(_) if kind == BundleFileKind::SystemLog => {}

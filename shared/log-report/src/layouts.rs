@@ -86,10 +86,14 @@ pub(crate) fn classify(path: &str) -> BundleFileKind<'_> {
     // The first match decides, so etcd's own places come before the directories that are excluded.
     match directories {
         [.., "etcd" | "etcd_info"] if is_etcdctl() => BundleFileKind::Etcdctl,
-        [.., "podlogs"] if name_starts_with(&["kube-system-etcd-"]) => BundleFileKind::Log(
-            name.trim_end_matches("-previous")
-                .strip_prefix("kube-system-"),
-        ),
+        [.., "podlogs"]
+            if name_starts_with(&["kube-system-etcd-"]) && !etcd_logs::is_etcd_tool(name) =>
+        {
+            BundleFileKind::Log(
+                name.trim_end_matches("-previous")
+                    .strip_prefix("kube-system-"),
+            )
+        }
         [.., "containerlogs"] if *name == "etcd" => BundleFileKind::Log(None),
         [.., "journald"] if name_starts_with(&["k3s", "rke2-server", "etcd"]) => {
             BundleFileKind::Log(None)
@@ -147,6 +151,7 @@ pub(crate) fn classify(path: &str) -> BundleFileKind<'_> {
             "dmesg",
             "journal.log",
             "kubelet.log",
+            "etcd.state",
             "kube-apiserver",
         ]) =>
         {

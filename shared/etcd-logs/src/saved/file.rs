@@ -17,6 +17,7 @@ use super::export::{CsvHeader, Entry, journal_field, starts_journal_entry};
 use super::input::{BlockFilter, normalize_text, read_blocks};
 use super::json_export::JsonExport;
 use super::layout::{Layout, find_next_record, is_continuation, strip_border, width};
+use super::node_events::NodeEvent;
 use super::segment::{Segment, join_by_member};
 use super::timeline::Timeline;
 use crate::catalogue::{Candidate, Catalogue};
@@ -37,6 +38,7 @@ pub(super) struct Members<'c> {
     pub(super) main: Vec<Segment<'c>>,
     /// These count only if `main` has no line that etcd wrote.
     pub(super) fallback: Vec<Segment<'c>>,
+    pub(super) node_events: Vec<NodeEvent>,
 }
 
 impl<'c> Members<'c> {
@@ -66,9 +68,11 @@ pub(super) fn read_file<'c>(
         router: Router {
             catalogue,
             template,
+            is_node_log: matches!(section, Section::System | Section::NodeEvents),
             section,
             finished: Members::default(),
             unrecognized_lines: 0,
+            node_event: None,
             timelines: Vec::new(),
             timeline_index: 0,
             line_number: 0,
@@ -88,12 +92,13 @@ pub(super) fn read_file<'c>(
     let (mut members, lines) = (reader.router.finished, reader.lines);
     let has_one_member = members.main.len() + members.fallback.len() == 1;
     // Lines that belong to no member are counted in the first member's statistics.
-    let first = members
-        .main
-        .iter_mut()
-        .chain(&mut members.fallback)
-        .next()
-        .ok_or(LogError::NotALog { lines })?;
+    let Some(first) = members.main.iter_mut().chain(&mut members.fallback).next() else {
+        return if members.node_events.is_empty() {
+            Err(LogError::NotALog { lines })
+        } else {
+            Ok(members)
+        };
+    };
     let stats = &mut first.scanner.stats;
     stats.unrecognized_lines += reader.router.unrecognized_lines;
     if has_one_member {
@@ -118,6 +123,12 @@ struct FileReader<'c> {
 impl FileReader<'_> {
     /// Searches the whole block for candidates once, and then reads each line with its candidates.
     fn read_block(&mut self, block: &str) -> Result<(), LogError> {
+        if self.router.is_node_log {
+            self.router.note_event(block);
+        }
+        if self.router.section == Section::NodeEvents {
+            return Ok(());
+        }
         let layout = *self.layout.get_or_insert_with(|| Layout::detect(block));
         let catalogue = self.router.catalogue;
         let occurrences = catalogue.prefilter.search(block.as_bytes());
@@ -138,8 +149,12 @@ impl FileReader<'_> {
                 self.router.begin_section(section)?;
                 continue;
             }
-            if matches!(self.router.section, Section::Unrelated) {
-                continue;
+            match self.router.section {
+                Section::Unrelated => continue,
+                Section::System if !self.router.is_node_log && !line.starts_with("  ") => {
+                    self.router.note_event(line)
+                }
+                _ => {}
             }
             if let Layout::Wrapped(columns) = layout {
                 self.read_terminal_row(line, columns)?;
@@ -276,9 +291,12 @@ struct Router<'c> {
     catalogue: &'c Catalogue,
     template: Scanner<'c>,
     section: Section,
+    /// Whether the whole file is a node's log.
+    is_node_log: bool,
     /// The members of the earlier sections.
     finished: Members<'c>,
     unrecognized_lines: u64,
+    node_event: Option<NodeEvent>,
     timelines: Vec<Timeline<'c>>,
     /// The timeline of the previous line.
     timeline_index: usize,
@@ -289,6 +307,10 @@ struct Router<'c> {
 }
 
 impl Router<'_> {
+    fn note_event(&mut self, lines: &str) {
+        self.node_event = NodeEvent::last_in(lines).or(self.node_event.take());
+    }
+
     /// Ends the current section. Each gets its own timelines, because a restarted container has two in any order.
     fn begin_section(&mut self, next: Section) -> Result<(), LogError> {
         // A dump begins with Kubernetes objects, before any header.
@@ -300,7 +322,9 @@ impl Router<'_> {
             &mut self.finished.main
         };
         for timeline in self.timelines.drain(..) {
-            for segment in timeline.finish()? {
+            for mut segment in timeline.finish()? {
+                segment.scanner.stats.is_of_application =
+                    matches!(self.section, Section::OtherEtcd(_));
                 match segment.scanner.stats.recognized_lines {
                     0 if is_fallback => {}
                     0 => self.unrecognized_lines += segment.scanner.stats.unrecognized_lines,
@@ -310,6 +334,8 @@ impl Router<'_> {
         }
         *members = join_by_member(std::mem::take(members))?;
         (self.section, self.prefix_words) = (next, 0);
+        self.finished.node_events.extend(self.node_event.take());
+        self.finished.node_events.truncate(MAX_MEMBERS);
         Ok(())
     }
 

@@ -15,6 +15,7 @@ use super::input::BlockFilter;
 use super::segment::join_by_member;
 use crate::catalogue::{Catalogue, Platform};
 use crate::diagnosis::LogDiagnosis;
+use crate::diagnosis::{Note, Verdict};
 use crate::error::LogError;
 use crate::line::sanitize;
 use crate::scan::{Scan, Scanner};
@@ -82,7 +83,10 @@ impl<'c> SavedLogs<'c> {
         self.segments.has_member_log()
     }
 
-    pub fn extend(&mut self, other: Self) {
+    pub fn extend(&mut self, mut other: Self) {
+        self.segments
+            .node_events
+            .append(&mut other.segments.node_events);
         self.segments.main.extend(other.segments.into_segments());
     }
 
@@ -109,19 +113,46 @@ impl<'c> SavedLogs<'c> {
         }
         self.segments.main.extend(segments.main);
         self.segments.fallback.extend(segments.fallback);
+        self.segments.node_events.extend(segments.node_events);
         Ok(())
     }
 
     /// Diagnoses each member by its own lines, worst first. Fails if there are too many members.
-    pub fn diagnose(self) -> Result<Vec<MemberLog>, LogError> {
-        let mut members = Vec::new();
+    pub fn diagnose(mut self) -> Result<Vec<MemberLog>, LogError> {
+        let (mut members, events) = (Vec::new(), std::mem::take(&mut self.segments.node_events));
         for segment in join_by_member(self.segments.into_segments())? {
             let label = Some(segment.label.as_str()).filter(|label| !label.is_empty());
             let id = segment.scanner.member_id();
             let member = label.or(segment.name()).or(id).map(sanitize);
             let id = id.and_then(|id| u64::from_str_radix(id, 16).ok());
             let scan = segment.scanner.finish();
-            let diagnosis = self.catalogue.diagnose_saved(&scan);
+            let mut diagnosis = self.catalogue.diagnose_saved(&scan);
+            let event = events
+                .iter()
+                .find(|it| !scan.stats.last_time.is_some_and(|end| it.is_before(end)));
+            let doubt = match event {
+                _ if scan.stats.is_of_application => Some(format!(
+                    "{} is an application's etcd. The input has no log of the one behind Kubernetes",
+                    member.as_deref().unwrap_or_default()
+                )),
+                Some(event) if diagnosis.verdict < Verdict::Damaged => Some(format!(
+                    "A node reports a failure of etcd that may be later than this log: {}",
+                    event.text
+                )),
+                _ => None,
+            };
+            if let Some(text) = doubt {
+                diagnosis.verdict = diagnosis.verdict.max(Verdict::Unknown);
+                let command = if scan.stats.platform == Some(Platform::Talos) {
+                    "talosctl etcd status"
+                } else {
+                    "kubectl etcd-health"
+                };
+                diagnosis.notes.push(Note {
+                    text: format!("{text}. Check the cluster:"),
+                    command: command.to_owned(),
+                });
+            }
             members.push(MemberLog {
                 member,
                 files: segment.files,

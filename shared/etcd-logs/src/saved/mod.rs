@@ -12,6 +12,7 @@ mod input;
 mod json_export;
 mod layout;
 mod members;
+mod node_events;
 mod section;
 mod segment;
 mod timeline;

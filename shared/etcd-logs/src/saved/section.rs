@@ -14,6 +14,8 @@ pub enum Section {
     OtherEtcd(String),
     /// The node or the API server. Their lines about etcd count only if etcd has no log.
     System,
+    /// The node, once etcd's own log has been found. It is only searched for the end of etcd's process.
+    NodeEvents,
     Unrelated,
 }
 

@@ -183,6 +183,9 @@ pub struct LogStats {
     /// Recognized lines that another program wrote about etcd.
     #[serde(skip)]
     pub second_hand_lines: u64,
+    /// Whether a bundle shows that this etcd is not the one behind Kubernetes.
+    #[serde(skip)]
+    pub is_of_application: bool,
     /// The platform, if it needs its own remedies.
     #[serde(skip)]
     pub platform: Option<Platform>,

@@ -125,7 +125,12 @@ pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
                 Producer::Irrelevant
             }
         }
-        "kubelet" if contains_any(&["container=etcd "]) => Producer::Kubernetes,
+        "kubelet"
+            if contains_any(&["container=etcd "])
+                && contains_any(&["kube-system", "openshift-etcd"]) =>
+        {
+            Producer::Kubernetes
+        }
         "kernel" | "systemd" | "sshd" | "dockerd" | "kubelet" | "containerd" => {
             Producer::Irrelevant
         }
@@ -139,6 +144,7 @@ pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
         {
             Producer::MaybeEtcd
         }
+        _ if super::is_etcd_tool(program) => Producer::Irrelevant,
         _ if program.contains("etcd") => Producer::Etcd,
         // Docker's journald driver uses the container ID.
         _ if program.bytes().all(|b| b.is_ascii_hexdigit()) => Producer::MaybeEtcd,

@@ -14,4 +14,5 @@ pub(crate) use journald::producer_of;
 pub use parse_line::parse_line;
 pub(crate) use prefix::{log_stem, member_label_in_prefix};
 pub(crate) use unwrap::{LineMetadata, Producer, SplitLineJoiner, Unwrapped, unwrap_line};
+pub use writer::is_etcd_tool;
 pub(crate) use writer::{is_etcd_source, names_etcd, names_other_pod};

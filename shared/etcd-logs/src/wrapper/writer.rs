@@ -48,6 +48,19 @@ pub(crate) fn is_etcd_source(source: &str) -> bool {
     })
 }
 
+/// Whether a pod or program with "etcd" in its name only works with etcd, as `etcd-backup` does.
+pub fn is_etcd_tool(name: &str) -> bool {
+    let rest = name
+        .rsplit_once("etcd")
+        .map_or("", |(_, rest)| rest.trim_start_matches(['-', '_']));
+    [
+        "backup", "snapshot", "defrag", "exporter", "operator", "ctl",
+    ]
+    .iter()
+    .any(|it| rest.starts_with(it))
+        || name.starts_with("backup")
+}
+
 /// Whether the text names etcd's endpoint, pod or data.
 pub(crate) fn names_etcd(text: &str) -> bool {
     // The API server calls etcd its storage, and k3s its data store.

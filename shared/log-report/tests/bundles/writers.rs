@@ -223,3 +223,28 @@ fn a_stopped_container_does_not_hide_its_successor() {
         3
     );
 }
+
+#[test]
+fn a_log_that_just_ends_is_doubted_after_a_kill() {
+    let log = "{\"level\":\"info\",\"ts\":\"2030-03-04T10:00:00Z\",\"msg\":\"saved snapshot\"}\n";
+    for (hour, code) in [("09", 0), ("11", 1)] {
+        let kill = format!(
+            "Mar 04 {hour}:00:00 n1 kernel: Out of memory: Killed process 8 (etcd) total-vm:1kB\n"
+        );
+        assert_eq!(
+            diagnose_file(format!("==> dmesg <==\n{kill}==> etcd [1] <==\n{log}"))
+                .unwrap()
+                .exit_code(),
+            code
+        );
+        let report =
+            diagnose_directory(&vec![file("etcd.log", log), file("syslog", kill)]).unwrap();
+        assert_eq!(report.members[0].diagnosis.verdict.exit_code(), code);
+    }
+    assert_eq!(
+        diagnose_file(container("shop/etcd-0", "etcd", log))
+            .unwrap()
+            .exit_code(),
+        1
+    );
+}

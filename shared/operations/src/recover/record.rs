@@ -135,6 +135,14 @@ mod tests {
     }
 
     #[test]
+    fn a_record_of_a_prepared_restore_is_read() {
+        let record =
+            Record::load(&Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/prepared")).unwrap();
+        let prepared = record.prepared.unwrap();
+        assert!(prepared.revision > record.highest_revision && prepared.old_members.len() == 2);
+    }
+
+    #[test]
     fn a_record_of_a_salvage_is_read() {
         let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/salvaged");
         let record = Record::load(&directory).unwrap();

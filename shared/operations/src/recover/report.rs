@@ -140,9 +140,15 @@ impl Recovery {
         if *loss != Loss::None {
             next.push("On Kubernetes, restart the kubelets so that they stop pods which the restored data does not contain.".to_owned());
         }
-        let cleanups = members
-            .iter()
-            .map(|name| self.context.options.cleanup_command(name));
+        let cleanups = members.iter().map(|name| {
+            // RKE2 and k3s give a member a new name when it joins, so name its node.
+            let node = name
+                .rsplit_once('-')
+                .filter(|_| self.record.prepared.is_some());
+            self.context
+                .options
+                .cleanup_command(node.map_or(name, |(node, _)| node))
+        });
         next.push(format!(
             "To delete the old data once you no longer need it:\n  {}",
             cleanups.collect::<Vec<_>>().join("\n  ")
