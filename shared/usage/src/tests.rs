@@ -339,3 +339,24 @@ fn metrics_give_rates_only_for_one_process() {
     );
     assert!(from_api_metrics("", "", "{}", 5.0).is_none());
 }
+
+#[test]
+fn a_snapshot_with_a_wrong_or_incomplete_checksum_is_damaged() {
+    let sound = include_bytes!("../../../tests/fixtures/db/etcd-3.5.1-snapshot.db");
+    let cut = &sound[..sound.len() - 1];
+    let file = tempfile::NamedTempFile::new().unwrap();
+    for (bytes, cause) in [
+        (&sound[..], Cause::NothingUnusual),
+        (cut, Cause::Damaged),
+        (&[cut, &[!sound[cut.len()]]].concat(), Cause::Damaged),
+    ] {
+        std::fs::write(&file, bytes).unwrap();
+        assert_eq!(
+            crate::read_and_check_file(file.path(), "file")
+                .unwrap()
+                .conclusion
+                .kind,
+            cause
+        );
+    }
+}
