@@ -195,6 +195,31 @@ fn a_full_rke2_database_is_cured() {
     cure_full_database("rke2-full", Rke2);
 }
 
+/// The corrupt member is the one that raised the alarm, so no other server disarms it.
+#[test]
+fn a_full_rke2_database_with_a_corrupt_member_is_cured() {
+    let operator = &Operator::new("rke2-both", [Rke2; 3]);
+    fill(operator);
+    operator.lab.corrupt(0).unwrap();
+    for _ in 0..4 {
+        let report = operator.health();
+        println!("{:?}\n{:#}", ids(&report), report["plan"]);
+        let commands = report["plan"]["steps"][0]["commands"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        commands
+            .flat_map(Value::as_str)
+            .filter(|it| !it.contains("etcd-health"))
+            .for_each(|it| run_printed(operator, it));
+    }
+    if operator.lab.member_list(2).unwrap().len() == 2 {
+        operator.replace("node n1 --ssh n1 --ssh n3 --yes", 0, &[]);
+    }
+    operator.lab.wait_healthy().unwrap();
+    operator.lab.fill(30..33).unwrap();
+}
+
 /// Cuts the power of all servers at once, and damages the databases of the first two.
 fn lose_two_members(operator: &Operator) {
     let lab = &operator.lab;
@@ -237,7 +262,11 @@ fn follow_restore_steps(operator: &Operator, text: &str) {
     for line in text.replace("&&\n", "&&").lines().map(str::trim) {
         match line.strip_prefix("$ ") {
             Some(command) if command.starts_with("sudo") => {
-                drop(operator.shell(node.unwrap(), command))
+                operator.shell(node.unwrap(), command);
+                assert!(
+                    !command.contains("--cluster-reset")
+                        || lab.shell(node.unwrap(), command).is_err()
+                );
             }
             Some(resume) => {
                 operator.replace("rollback --yes", REFUSED, &["too-late"]);

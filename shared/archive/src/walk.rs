@@ -52,6 +52,9 @@ pub trait Visitor {
     /// Whether to open an entry. Nested archives are always opened.
     fn wants(&self, path: &str) -> bool;
 
+    /// Receives a file without contents, which is not opened.
+    fn empty(&mut self, _path: &str) {}
+
     fn file(&mut self, path: &str, contents: &mut Stream<'_>);
 
     /// Reports an entry that cannot be opened. The walk continues.
@@ -112,7 +115,11 @@ impl Walker<'_> {
             let is_empty = || disk_path.metadata().is_ok_and(|file| file.len() == 0);
             let result = if kind.is_dir() {
                 self.walk_directory(&disk_path, &path, depth + 1)
-            } else if kind.is_file() && self.wants(&path) && !is_empty() {
+            } else if kind.is_file() && self.wants(&path) {
+                if is_empty() {
+                    self.visitor.empty(&path);
+                    continue;
+                }
                 self.walk_file(&disk_path, &path)
             } else {
                 continue;
@@ -191,7 +198,9 @@ impl Walker<'_> {
             limits.check_size(bytes)?;
             allowed_bytes.set(bytes + TAR_HEADER_BYTES);
             let path = join(path, &entry.path_bytes());
-            if kind.is_file() && bytes > 0 && self.wants(&path) {
+            if kind.is_file() && bytes == 0 {
+                self.visitor.empty(&path);
+            } else if kind.is_file() && self.wants(&path) {
                 let result = self.walk_stream(&mut entry, &path, nesting);
                 self.report_entry_error(&path, result)?;
             }
@@ -210,7 +219,9 @@ impl Walker<'_> {
             limits.add_entries(1)?;
             limits.check_size(bytes)?;
             let path = join(path, record.file_path().as_ref());
-            if bytes > 0 && !record.mode().is_symlink() && self.wants(&path) {
+            if bytes == 0 && !record.is_dir() {
+                self.visitor.empty(&path);
+            } else if bytes > 0 && !record.mode().is_symlink() && self.wants(&path) {
                 let entry = (record.wayfinder(), record.compression_method());
                 let result = open_zip_entry(&zip, entry).and_then(|reader| {
                     let mut reader = MeteredReader(reader, |bytes| limits.add_unpacked(bytes));

@@ -248,19 +248,27 @@ impl Visitor for Collector<'_> {
         }
         match self.read(path, kind, contents) {
             Ok(()) => self.etcd_file_count += 1,
-            // Otherwise the previous container would count as the current one.
-            Err(LogError::Empty)
-                if matches!(kind, BundleFileKind::Log(Some(_)))
-                    && !path.contains("previous")
-                    && !path.contains("insecure") =>
-            {
-                self.record_unreadable_file(path, "it is empty")
-            }
             Err(LogError::Empty | LogError::NotALog { .. }) => {}
             Err(LogError::NotText { .. }) if is_unknown => {}
             Err(_) if kind == BundleFileKind::SystemLog => {}
             Err(error @ LogError::TooManyMembers) => self.error = Some(error),
             Err(error) => self.record_unreadable_file(path, &cause(&error)),
+        }
+    }
+
+    /// Without this, the log of the previous container would count as the current one.
+    fn empty(&mut self, path: &str) {
+        let is_pod_log = matches!(
+            kind_of(path, &self.full_path(path)),
+            BundleFileKind::Log(Some(_))
+        );
+        // A Talos worker can have an empty log of etcd.
+        if is_pod_log
+            && !["previous", "insecure", "service-logs"]
+                .iter()
+                .any(|it| path.contains(it))
+        {
+            self.record_unreadable_file(path, "it is empty");
         }
     }
 

@@ -248,3 +248,15 @@ fn a_log_that_just_ends_is_doubted_after_a_kill() {
         1
     );
 }
+
+#[test]
+fn an_empty_current_log_is_reported() {
+    let mut files = HEALTHY.logs("podlogs/kube-system-etcd-@-previous");
+    files.push(file("podlogs/kube-system-etcd-m1", ""));
+    for report in [
+        diagnose_directory(&files),
+        diagnose_file(crate::tar(&files)),
+    ] {
+        assert_eq!(report.unwrap().exit_code(), 1);
+    }
+}

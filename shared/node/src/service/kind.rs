@@ -72,7 +72,6 @@ fn build_manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
         rancher,
         peer_urls: request.target.peer_urls.clone(),
         healthy_peers,
-        is_recovery,
         nodes: request.settings.nodes.clone(),
         aside_dir: request.aside_dir.map(str::to_owned),
         version: version.into(),

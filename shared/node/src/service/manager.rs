@@ -60,10 +60,10 @@ impl MemberManager for ServiceManager {
             )
         };
         let mut join_commands: Vec<_> = match self.join_files(&service, settings).await {
-            // A recovery saves this while no server runs.
-            Err(NodeError::Refused(it)) if it.id == RefusalId::JoinServer && self.is_recovery => {
+            // A recovery or a removal saves this even if no server can be joined.
+            Err(NodeError::Refused(it)) if it.id == RefusalId::JoinServer => {
                 vec![
-                    "echo 'No server to join was known. Resume the recovery instead.' >&2; exit 1"
+                    "echo 'No server to join was known. Check the cluster instead.' >&2; exit 1"
                         .to_owned(),
                 ]
             }

@@ -144,7 +144,8 @@ impl ServiceManager {
 
     pub(super) async fn write_join_config(&self, server: &RancherServer) -> Result<(), NodeError> {
         let config = self.missing_join_config(server).await;
-        let file = config.map_err(|obstacle| self.refuse(obstacle))?;
+        // A removal needs no peer. The guard blocks the unit, and a join checks the settings before it lifts that.
+        let file = config.unwrap_or_default();
         self.control.write(file.as_slice()).await
     }
 

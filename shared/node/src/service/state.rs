@@ -66,7 +66,7 @@ pub(super) struct ServiceManager {
     pub peer_urls: Vec<String>,
     /// The hosts of the other voters that were healthy when the command began.
     pub healthy_peers: Vec<String>,
-    pub is_recovery: bool,
+
     /// The nodes that were reached, on which the peers' settings are read.
     pub nodes: DiscoveredNodes,
     /// `--aside-dir`: where the old data is kept.

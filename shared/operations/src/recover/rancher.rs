@@ -17,6 +17,9 @@ use super::member::Member;
 use super::record::PreparedRestore;
 use super::restore::UPLOADED_SNAPSHOT;
 
+/// The printed command renames the snapshot to this, so that it cannot discard writes by running twice.
+const USED_SNAPSHOT: &str = "snapshot-used.db";
+
 /// Returns `None` unless the node runs RKE2 or k3s, and its settings can be read.
 pub(super) async fn read_server(node: &DiscoveredNode) -> Option<RancherServer> {
     let (machine, installation) = (
@@ -136,13 +139,29 @@ impl Recovery {
             node.manager.stop().await?;
             let restored = workspace.verify_database(&workspace.paths.database()).await;
             if restored.is_ok_and(|it| it.revision >= Some(prepared.revision)) {
+                if self.has_newer_set_aside_log().await? {
+                    self.doubt_result(vec![self.first_member().name().to_owned()]);
+                }
                 self.record.new_cluster = Some(identity.cluster);
                 self.stop_old_members_again().await?;
                 return Ok(self.refresh_nodes().await?);
             }
         }
+        let [used, unused] =
+            [USED_SNAPSHOT, UPLOADED_SNAPSHOT].map(|it| workspace.scratch_path(it));
+        if workspace.metadata(&used).await?.is_some() {
+            workspace.run_helper(&["rename", &used, &unused]).await?;
+        }
         let mut refusal = self.restore_refusal(prepared)?;
-        if !changed.is_empty() {
+        if changed.is_empty() {
+            // Someone may have removed a guard.
+            for (_, node) in self
+                .locked_nodes()
+                .filter(|(_, it)| it.view.restarts_by_itself)
+            {
+                node.manager.stop().await?;
+            }
+        } else {
             refusal.sentence = format!(
                 "the data of {} has changed, but not by a restore of the prepared snapshot",
                 changed.join(", ")
@@ -154,14 +173,40 @@ impl Recovery {
                     .options
                     .abandon_command(&self.context.lock_holder.run)
             );
-            if let Some(data) = self.record.data.as_mut().filter(|it| it.loss == Loss::None) {
-                data.loss = Loss::Unknown {
-                    reason: Uncertainty::LogsChanged(changed),
-                };
-            }
+            self.doubt_result(changed);
             self.save_record()?;
         }
         refuse(refusal)
+    }
+
+    fn doubt_result(&mut self, changed: Vec<String>) {
+        if let Some(data) = self.record.data.as_mut().filter(|it| it.loss == Loss::None) {
+            data.loss = Loss::Unknown {
+                reason: Uncertainty::LogsChanged(changed),
+            };
+        }
+    }
+
+    /// Whether a restore has set aside a log that was written after the source was chosen.
+    async fn has_newer_set_aside_log(&self) -> Result<bool, Failure> {
+        let (_, workspace) = self.first_member().node_and_workspace()?;
+        let names = workspace
+            .machine
+            .list(&workspace.paths.data_dir)
+            .await
+            .map_err(|error| workspace.error("list the old data", error))?;
+        for name in names.iter().filter(|it| it.starts_with("etcd-old-")) {
+            let files = workspace
+                .list_files(&workspace.paths.in_data_dir(&format!("{name}/member/wal")))
+                .await?;
+            if files.iter().any(|(name, file)| {
+                name.ends_with(".wal")
+                    && Some(file.modified()) > self.first_member().record.log_modified
+            }) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     async fn check_restore_has_ended(&self) -> Result<(), Failure> {
@@ -248,16 +293,16 @@ impl Recovery {
             ),
         }));
         let (file, reset) = (
-            workspace.scratch_path(UPLOADED_SNAPSHOT),
+            workspace.scratch_path(USED_SNAPSHOT),
             server.reset_command(),
         );
         let flags = [
             "--etcd-s3=false".to_owned(),
             format!("--cluster-reset-restore-path={file}"),
         ];
-        // The file is deleted once the cluster runs, so that pasting this again changes nothing.
+
         let commands = [
-            join(["test", "-f", &file]),
+            join(["mv", &workspace.scratch_path(UPLOADED_SNAPSHOT), &file]),
             join(["mkdir", "-p", &server.data_path(ETCD_DATA_PATH)]),
             join(reset.words.iter().chain(&flags).map(String::as_str)),
         ];
@@ -266,7 +311,7 @@ impl Recovery {
             names => format!(" The command omits {names}, which can hold credentials."),
         };
         steps.push(format!("{}, restore the snapshot.{omitted} If it has not ended after ten minutes, interrupt it and read its \
-             output:\n     $ sudo {}", place(first), commands.join(" &&\n       sudo ")));
+             output. To try again, resume first:\n     $ sudo {}", place(first), commands.join(" &&\n       sudo ")));
         steps.push(format!("Ignore its advice to start the server and to delete data. This command checks the result, starts the \
              server and joins the others:\n     $ {}", self.context.resume_command()));
         let sentence = format!(

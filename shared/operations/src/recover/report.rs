@@ -79,7 +79,14 @@ impl Recovery {
         let names = |is_wanted: fn(&&Member) -> bool| -> Vec<&str> {
             Vec::from_iter(self.members.iter().filter(is_wanted).map(Member::name))
         };
-        let members = names(|member| member.record.has_joined);
+        let mut members = names(|member| member.record.has_joined);
+        // RKE2 and k3s give a member a new name when it joins, so name its node.
+        for name in members
+            .iter_mut()
+            .filter(|_| self.record.prepared.is_some())
+        {
+            *name = name.rsplit_once('-').map_or(*name, |(node, _)| node);
+        }
         // A member that was removed before the recovery is only mentioned if its node was reached.
         let left_out = names(|member| {
             !member.record.has_joined
@@ -140,15 +147,9 @@ impl Recovery {
         if *loss != Loss::None {
             next.push("On Kubernetes, restart the kubelets so that they stop pods which the restored data does not contain.".to_owned());
         }
-        let cleanups = members.iter().map(|name| {
-            // RKE2 and k3s give a member a new name when it joins, so name its node.
-            let node = name
-                .rsplit_once('-')
-                .filter(|_| self.record.prepared.is_some());
-            self.context
-                .options
-                .cleanup_command(node.map_or(name, |(node, _)| node))
-        });
+        let cleanups = members
+            .iter()
+            .map(|name| self.context.options.cleanup_command(name));
         next.push(format!(
             "To delete the old data once you no longer need it:\n  {}",
             cleanups.collect::<Vec<_>>().join("\n  ")

@@ -93,15 +93,23 @@ impl<'a> ClusterView<'a> {
             }
         }
         let needs_settings = !text.is_empty() || !lines.is_empty();
-        let running = Vec::from_iter(
-            members
-                .iter()
-                .copied()
-                .filter(|it| needs_settings && it.process_state() != ProcessState::Exited),
-        );
+        // `restart` interrupts no member while another is down, so then all have to be stopped first.
+        let is_incomplete = members.len() < self.quorum.voters;
+        let running = Vec::from_iter(members.iter().copied().filter(|it| {
+            (needs_settings || is_incomplete) && it.process_state() != ProcessState::Exited
+        }));
         for member in &running {
             let stop = format!("systemctl stop {}", quote(member.host()?.unit.as_deref()?));
             lines.push(self.commands().on_member(member.observed, &stop));
+            let process = member.observed.process.as_ref()?;
+            if is_incomplete && process.is_kubelet_managed() {
+                let pattern = quote(&format!(
+                    "^etcd --config-file={}",
+                    process.config.config_file.as_ref()?
+                ));
+                let stop_pod = bash(&[format!("while pkill -f {pattern}; do sleep 1; done")]);
+                lines.push(self.commands().on_member(member.observed, &stop_pod));
+            }
         }
         text += &match needs_settings {
             true => format!(
