@@ -201,7 +201,7 @@ impl Cluster {
             kubernetes: None,
             dialer,
         };
-        let observation = observe(access, &options).await?;
+        let observation = Box::pin(observe(access, &options)).await?;
         self.settings
             .nodes
             .measure_download_rate(&observation)
@@ -350,7 +350,7 @@ async fn observe_known_members(
         only_known: true,
         ..ObserveOptions::default()
     };
-    let mut observation = observe(access, &options).await?;
+    let mut observation = Box::pin(observe(access, &options)).await?;
     observation.kubernetes = discovery.kubernetes;
     Ok(observation)
 }

@@ -199,9 +199,10 @@ fn nospace_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
         .filter(|it| it.joins_automatically())?;
     let remedy = "The new server could not start during the alarm. Remove the member if it is still listed, clear the \
     alarm, and then check again.";
+    // Even the member's own alarm keeps the other servers from starting, and so from accepting a join.
     let of_target = candidate
         .view
-        .needs_nospace_alarm()
+        .has_nospace_alarm()
         .then(|| Refusal::new(RefusalId::Nospace, "a NOSPACE alarm is active", remedy));
     let mut refusal =
         alarm_refusal(candidate, AlarmKind::NoSpace, RefusalId::Nospace, remedy).or(of_target)?;

@@ -96,28 +96,36 @@ pub async fn start<D: Driver>(
     driver: D,
 ) -> Result<D::Output, ShownError> {
     match kind {
-        Kind::Replace => driver.drive(Replacement::open(environment, "n2")).await,
+        Kind::Replace => {
+            driver
+                .drive(Box::pin(Replacement::open(environment, "n2")))
+                .await
+        }
         Kind::Remove => {
             let request = Request {
                 name: "n2",
                 destroyed: &[],
                 is_prompted: true,
             };
-            driver.drive(Removal::open(environment, request)).await
+            driver
+                .drive(Box::pin(Removal::open(environment, request)))
+                .await
         }
         Kind::Defrag => {
             // Only `at_quota` sets a quota. In the other incidents it is 0, which means etcd's default.
             let quota = (world.nodes[0].quota > 0).then_some(RAISED_QUOTA);
-            driver.drive(Defrag::open(environment, None, quota)).await
+            driver
+                .drive(Box::pin(Defrag::open(environment, None, quota)))
+                .await
         }
         Kind::MoveLeader => {
             driver
-                .drive(LeadershipTransfer::open(environment, None))
+                .drive(Box::pin(LeadershipTransfer::open(environment, None)))
                 .await
         }
         Kind::Restart => {
             driver
-                .drive(crate::restart::Restart::open(environment, &[]))
+                .drive(Box::pin(crate::restart::Restart::open(environment, &[])))
                 .await
         }
         Kind::Promote => match Repair::open(environment, "n3").await? {
@@ -129,7 +137,9 @@ pub async fn start<D: Driver>(
                 snapshot: Some(SNAPSHOT.into()),
                 ..Choices::default()
             };
-            driver.drive(Recovery::open(environment, choices)).await
+            driver
+                .drive(Box::pin(Recovery::open(environment, choices)))
+                .await
         }
     }
 }
