@@ -62,8 +62,10 @@ impl EtcdConfig {
     /// are all of the settings. It does nothing if they name a configuration file that was not read.
     #[must_use]
     pub fn with_defaults(mut self, working_directory: &str) -> Self {
-        // etcd ignores empty variables.
-        self.flags.retain(|_, value| !value.is_empty());
+        // etcd ignores empty variables, but `--name=` gives the member an empty name.
+        let has_name_flag = self.on_command_line.iter().any(|flag| flag == "name");
+        self.flags
+            .retain(|flag, value| !value.is_empty() || (flag == "name" && has_name_flag));
         if self.flags.contains_key("config-file") {
             return self;
         }
