@@ -2,6 +2,7 @@
 
 //! Rules for a cluster that serves no linearizable read, because it has no quorum or is too slow.
 
+use model::{Distribution, ListSource};
 use planner::Need;
 
 use crate::blockers::would_fail;
@@ -76,6 +77,20 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         finding.remedy.text += &format!(
             " New data does not fix the fault of {faulty_voters}, so correct it as this report describes. \
              Until then, the dry run only shows the state of the files and refuses (would-fail)."
+        );
+    }
+    // The configuration of the first server names only that server, however many have joined it.
+    if quorum.voters == 1
+        && view.observation.list_source == ListSource::Configuration
+        && matches!(
+            view.observation.distribution(),
+            Some(Distribution::Rke2 | Distribution::K3s)
+        )
+    {
+        finding.remedy.text.insert_str(
+            0,
+            "This applies only if the cluster has one server, which this node does not show. Other \
+             servers may still have a quorum, so first repeat this check with `--ssh` for each. ",
         );
     }
     findings.push(finding);
