@@ -73,6 +73,20 @@ fn check_file_and_trailer(
         };
         report.add_fault(Fault::new(kind, None, bytes));
     }
+    // etcd ignores the space after the last page of its own database, but `snapshot restore` does not.
+    if let Some(state) = &report.state
+        && !is_snapshot
+        && !path.ends_with("snap/db")
+        && bytes > state.sizes.db_bytes
+        && bytes % 512 != 0
+    {
+        let extra_bytes = bytes - state.sizes.db_bytes;
+        report.add_fault(Fault::new(
+            FaultKind::SnapshotLength { extra_bytes },
+            None,
+            state.sizes.db_bytes,
+        ));
+    }
     report.trailer = trailer;
     let has_changed = file
         .has_changed()

@@ -52,12 +52,9 @@ pub fn read_and_check_file(path: &Path, name: &str) -> Result<Report, ShownError
         let file = FileSource::open(&database).ok()?;
         let report =
             etcd_files::check_file(&database, etcd_files::CheckOptions::default(), &|_| {}).ok()?;
-        // Whole pages can only be followed by a checksum of 32 bytes.
-        let has_invalid_length = !matches!(file.len() % 512, 0 | 32);
         // A database that etcd is writing to can look damaged.
         Some(etcd_files::DatabaseSummary::from(&report)).filter(|it| {
-            (!it.is_sound || !it.fault_kinds.is_empty() || has_invalid_length)
-                && file.has_changed().is_ok_and(|it| !it)
+            (!it.is_sound || !it.fault_kinds.is_empty()) && file.has_changed().is_ok_and(|it| !it)
         })
     };
     let (report, damage) = std::thread::scope(|scope| {
@@ -69,7 +66,7 @@ pub fn read_and_check_file(path: &Path, name: &str) -> Result<Report, ShownError
         let problem = match damage
             .fault_kinds
             .iter()
-            .all(|it| it.contains("checksum") || it.contains("trailer"))
+            .all(|it| matches!(it.as_str(), "snapshot_hash" | "snapshot_length"))
         {
             true => "has a wrong checksum",
             false => "is damaged",

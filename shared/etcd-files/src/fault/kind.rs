@@ -163,6 +163,10 @@ pub enum FaultKind {
         /// The last entry that the database counts as applied.
         consistent_index: u64,
     },
+    /// Whole pages are followed by something other than a checksum of 32 bytes.
+    SnapshotLength {
+        extra_bytes: u64,
+    },
     SnapshotHash {
         stored: String,
         computed: String,
@@ -233,6 +237,7 @@ impl FaultKind {
             Self::EndsBeforeCompaction { .. } => "ends_before_compaction",
             Self::AppliedWriteMissing { .. } => "applied_write_missing",
             Self::IndexBehindRecords { .. } => "index_behind_records",
+            Self::SnapshotLength { .. } => "snapshot_length",
             Self::SnapshotHash { .. } => "snapshot_hash",
         }
     }
@@ -381,6 +386,9 @@ impl FaultKind {
             } => format!(
                 "the database has lost its position in the log: it holds the write of raft entry \
                  {entry}, but etcd would apply all entries after {consistent_index} again"
+            ),
+            Self::SnapshotLength { extra_bytes } => format!(
+                "the file was cut or extended: a snapshot ends with a sha256 of 32 bytes, but the bytes after the last page number {extra_bytes}"
             ),
             Self::SnapshotHash { .. } => "the snapshot's sha256 does not match its data".to_owned(),
         }
