@@ -20,6 +20,7 @@ mod hints;
 mod history;
 mod identity;
 mod layout;
+mod logged_members;
 mod lost_data;
 mod meta_pages;
 mod mvcc;
@@ -49,6 +50,7 @@ pub use identity::{
     Alarm, AlarmKind, ConfState, DatabaseState, Identity, Member, read_database_state,
 };
 pub use layout::{Meta, MetaFault};
+pub use logged_members::logged_members;
 pub use meta_pages::MetaPage;
 pub use mvcc::{HashKv, HashOptions, HashOutcome, KeyContent, PrefixUse, Resource};
 pub use progress::{CheckPhase, Progress};

@@ -16,7 +16,7 @@ use crate::files::find_files;
 use crate::raft_snapshot::read_v2_store;
 use crate::read_ahead::ReadAheadBuffer;
 use crate::wal::{self, ENTRY_CONF_CHANGE, Frame, FullEntry, RecordKind, frame_at};
-use crate::{DbError, FileSource, FilesReport, Identity};
+use crate::{DbError, FileSource, FilesReport, Identity, Member};
 
 /// A store without user keys has a few hundred kilobytes.
 const MAX_STORE_BYTES: u64 = 256 << 20;
@@ -74,8 +74,7 @@ pub fn read_v2_content(
     });
     let root = match snapshot {
         Some(snapshot) => {
-            read_v2_store(&open(&snap_dir.join(&snapshot.name))?, MAX_STORE_BYTES)
-                .and_then(|json| serde_json::from_slice::<Store>(&json).ok())
+            Store::read(&open(&snap_dir.join(&snapshot.name))?)
                 .ok_or_else(|| V2Error::InvalidStore(snapshot.name.clone()))?
                 .root
         }
@@ -107,7 +106,7 @@ pub fn read_v2_content(
     let mut content = V2Content {
         keys: root.user_keys(),
         wal_requests: 0,
-        members: root.members(),
+        members: root.members().map(|it| (it.id, it.is_learner)).collect(),
     };
     for (index, change) in changes {
         match change {
@@ -124,6 +123,17 @@ pub fn read_v2_content(
 #[serde(rename_all = "PascalCase")]
 struct Store {
     root: Node,
+}
+
+impl Store {
+    fn read(snapshot: &FileSource) -> Option<Self> {
+        serde_json::from_slice(&read_v2_store(snapshot, MAX_STORE_BYTES)?).ok()
+    }
+}
+
+/// The members in a raft snapshot. etcd 3.6 still writes them in the format of the v2 store.
+pub(crate) fn members_in_snapshot(snapshot: &FileSource) -> Option<Vec<Member>> {
+    Some(Store::read(snapshot)?.root.members().collect())
 }
 
 #[derive(Default, Deserialize)]
@@ -168,16 +178,27 @@ impl Node {
             .sum()
     }
 
-    fn members(&self) -> BTreeMap<String, bool> {
+    fn members(&self) -> impl Iterator<Item = Member> {
         let members = self.child("0").and_then(|cluster| cluster.child("members"));
         members
             .into_iter()
             .flat_map(Self::visible_children)
             .filter_map(|(id, member)| {
-                let attributes = &member.child("raftAttributes")?.value;
-                Some((id.clone(), attributes.contains(r#""isLearner":true"#)))
+                let json = |name| {
+                    serde_json::from_str::<serde_json::Value>(&member.child(name)?.value).ok()
+                };
+                let (raft, published) = (
+                    json("raftAttributes")?,
+                    json("attributes").unwrap_or_default(),
+                );
+                Some(Member {
+                    id: id.clone(),
+                    name: published["name"].as_str().unwrap_or_default().to_owned(),
+                    peer_urls: Vec::deserialize(&raft["peerURLs"]).unwrap_or_default(),
+                    client_urls: Vec::deserialize(&published["clientURLs"]).unwrap_or_default(),
+                    is_learner: raft["isLearner"] == true,
+                })
             })
-            .collect()
     }
 }
 

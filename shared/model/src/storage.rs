@@ -31,7 +31,7 @@ pub struct StoredRaftState {
     pub commit_index: u64,
     /// The term of the last entry.
     pub entry_term: u64,
-    /// The member list in the database.
+    /// The member list in the database, or else in the log.
     #[serde(skip)]
     pub members: Vec<crate::ListedMember>,
     pub removed_members: Vec<MemberId>,

@@ -253,7 +253,11 @@ impl Collector {
             let hash_deadline = self.hash_deadline.filter(|_| needs_revisions);
             let is_idle = self.tasks.is_empty() && hash_deadline.is_none();
             if is_idle && !awaits_processes && kube_query.is_none() {
-                break;
+                self.probe_stored_members(&access.expected.members);
+                if self.tasks.is_empty() {
+                    break;
+                }
+                continue;
             }
             // The probes are done, so stop waiting for the Docker engines of unreachable hosts.
             if is_idle && awaits_processes {
@@ -304,6 +308,19 @@ impl Collector {
     fn probe_members(&mut self, list: &[ListedMember]) {
         for (member, endpoints) in list.iter().zip(endpoints_by_member(list)) {
             self.probe_member(member, endpoints);
+        }
+    }
+
+    /// If nobody has answered, tries the members that only a stopped member's files name.
+    fn probe_stored_members(&mut self, cached: &[ListedMember]) {
+        let list = reference_list::choose(&self.probes, &self.processes, cached);
+        // A data directory that was copied from another cluster must not lead to that cluster.
+        let is_listed = |process: &ProcessObservation| {
+            let urls = process.config.urls("initial-advertise-peer-urls");
+            list.members.iter().any(|member| member.peer_urls == urls)
+        };
+        if list.source == model::ListSource::Files && self.processes.iter().any(is_listed) {
+            self.probe_members(&list.members);
         }
     }
 

@@ -25,6 +25,7 @@ mod reference_list;
 mod sample_cache;
 mod window;
 
+pub(crate) use assign::endpoints_by_member;
 pub use gather::{ObserveOptions, observe};
 pub use probe::{EndpointProbes, GrpcSummary, Prober};
 pub use sample_cache::SampleCache;

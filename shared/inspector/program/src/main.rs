@@ -9,6 +9,7 @@
 //! | `log DIRECTORY` | The `WalHistory`, or `null` if the log has a fault |
 //! | `describe DATA_DIRECTORY WAL_DIRECTORY` | Sentences about the damage |
 //! | `raft SEGMENT DATABASE` | The `WalTail` and the `DatabaseState` |
+//! | `members SNAP_DIRECTORY WAL_DIRECTORY` | The member list, read without the database |
 //! | `find SEGMENT ENTRY` | Whether the segment has an `EntryId`, which is given as JSON |
 //! | `send FILE`, `send-snapshot ETCDCTL FLAG…` | Compressed bytes. See [`transfer`]. |
 //! | `save-snapshot FILE ETCDCTL FLAG…` | The size and checksum of the new, verified file |
@@ -77,6 +78,7 @@ fn run(command: &str, paths: &[PathBuf]) -> Result<(), Box<dyn Error>> {
                 })),
             ))
         }
+        ("members", [snap_dir, wal_dir]) => print(&etcd_files::logged_members(snap_dir, wal_dir)),
         ("find", [segment, entry]) => {
             let entry: EntryId = serde_json::from_str(&entry.to_string_lossy())?;
             print(&finish(

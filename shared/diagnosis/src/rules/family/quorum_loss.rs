@@ -80,11 +80,17 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         );
     }
     // The configuration of the first server names only that server, however many have joined it.
+    let mut processes = view
+        .observation
+        .members
+        .iter()
+        .filter_map(|it| it.process.as_ref());
     if quorum.voters == 1
+        && processes.all(|it| it.stored_membership().is_none())
         && view.observation.list_source == ListSource::Configuration
         && matches!(
             view.observation.distribution(),
-            Some(Distribution::Rke2 | Distribution::K3s)
+            Some(Distribution::Rke2 | Distribution::K3s | Distribution::Kubeadm)
         )
     {
         finding.remedy.text.insert_str(

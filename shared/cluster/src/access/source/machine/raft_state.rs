@@ -8,14 +8,16 @@ use etcd_files::{
     BOOTSTRAP_TERM, DatabaseState, EntryId, WalTail, parse_segment_name, read_database_state,
 };
 use machine::Machine;
-use model::{LogContent, MemberId, ProcessObservation, StorageFacts, StoredRaftState};
+use model::{
+    EtcdConfig, ListedMember, LogContent, MemberId, ProcessObservation, StorageFacts,
+    StoredRaftState,
+};
 
 use crate::access::nodes::DiscoveredNodes;
 
 /// Returns `None` if the write-ahead log cannot be read.
 pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Option<StoredRaftState> {
-    let default_wal_dir = format!("{}/member/wal", storage.data_dir);
-    let wal_dir = storage.wal_dir.as_ref().unwrap_or(&default_wal_dir);
+    let wal_dir = &wal_dir(storage);
     let names = match machine.list(wal_dir).await {
         Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
         names => names.ok()?,
@@ -51,19 +53,13 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
     }) = &database
     {
         (database_bytes, has_nospace_alarm) = (Some(*bytes), *alarm);
-        members.extend(stored.iter().cloned().filter_map(|it| {
-            Some(model::ListedMember {
-                id: it
-                    .id
-                    .parse()
-                    .ok()
-                    .filter(|id| !removed_members.contains(id))?,
-                name: it.name,
-                peer_urls: it.peer_urls,
-                client_urls: it.client_urls,
-                is_learner: it.is_learner,
-            })
-        }));
+        members.extend(
+            stored
+                .iter()
+                .cloned()
+                .filter_map(listed)
+                .filter(|it| !removed_members.contains(&it.id)),
+        );
         removed_members.extend(ids.iter().filter_map(|id| id.parse::<MemberId>().ok()));
         // etcd does not sync its log for a commit alone, so after a crash the database can show a later one.
         tail.commit_index = tail.commit_index.max(*applied_index);
@@ -87,6 +83,54 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
         last_committed,
         is_in_leader_log: None,
         confirmed_by: None,
+    })
+}
+
+/// Takes the member list from the log if the database is unreadable. The settings of the first nodes of
+/// kubeadm, RKE2 and k3s omit those that joined later, which may have a quorum.
+pub(super) async fn add_logged_members(
+    machine: &dyn Machine,
+    config: &EtcdConfig,
+    storage: &mut StorageFacts,
+) -> Option<()> {
+    let (snap_dir, wal_dir) = (
+        format!("{}/member/snap", storage.data_dir),
+        wal_dir(storage),
+    );
+    let raft = storage.raft.as_mut()?;
+    // Reading the whole log is slow, and any quorum of up to five members includes one of three.
+    let configured =
+        diagnosis::rules::parse_initial_cluster(config.get("initial-cluster").unwrap_or_default());
+    if raft.is_database_read || raft.log != LogContent::Used || configured.len() >= 3 {
+        return None;
+    }
+    let members: Option<Vec<_>> = machine
+        .inspect(&["members", &snap_dir, &wal_dir])
+        .await
+        .ok()?;
+    raft.members = members?.into_iter().filter_map(listed).collect();
+    // An empty name would mean that the member has never started.
+    for member in raft.members.iter_mut().filter(|it| it.name.is_empty()) {
+        let name = configured
+            .iter()
+            .find(|(_, urls)| **urls == member.peer_urls);
+        member.name = name.map_or_else(|| member.id.to_string(), |(name, _)| name.clone());
+    }
+    Some(())
+}
+
+fn wal_dir(storage: &StorageFacts) -> String {
+    let default = || format!("{}/member/wal", storage.data_dir);
+    storage.wal_dir.clone().unwrap_or_else(default)
+}
+
+fn listed(member: etcd_files::Member) -> Option<ListedMember> {
+    Some(ListedMember {
+        id: member.id.parse().ok()?,
+        name: member.name,
+        peer_urls: member.peer_urls,
+        client_urls: member.client_urls,
+        is_learner: member.is_learner,
     })
 }
 

@@ -123,6 +123,10 @@ pub async fn attach_storage(
     ) {
         let read = Box::pin(super::raft_state::read(machine.as_ref(), &facts));
         facts.raft = timeout(call_timeout, read).await.unwrap_or_default();
+        let members =
+            super::raft_state::add_logged_members(machine.as_ref(), &process.config, &mut facts);
+        // Without them, the report says that the cluster may have other members.
+        let _ = timeout(call_timeout, members).await;
         process.host.get_or_insert_default().storage = Some(facts);
     }
 }

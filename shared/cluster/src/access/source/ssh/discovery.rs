@@ -425,11 +425,10 @@ pub fn client_tls(visits: &[NodeVisit], given: &TlsMaterial) -> Result<TlsMateri
 /// The client endpoints in the member list that a stopped member has stored.
 fn stored_endpoints(visit: &NodeVisit) -> BTreeSet<Endpoint> {
     let processes = visit.survey.iter().flat_map(|survey| &survey.processes);
-    let members = processes
+    processes
         .filter_map(|it| it.stored_membership())
-        .flat_map(|raft| &raft.members);
-    members
-        .filter_map(|it| Endpoint::parse(it.client_urls.first()?, /* default_tls */ true).ok())
+        .flat_map(|raft| crate::observe::endpoints_by_member(&raft.members))
+        .filter_map(|endpoints| endpoints.into_iter().next())
         .take(MAX_STORED_PEERS)
         .collect()
 }
