@@ -253,7 +253,8 @@ fn rke2_servers_rejoin_their_cluster() {
         let report = operator.on_node(0, &health_binary(), "-o json").stdout;
         assert!(
             report.contains("journalctl --unit rke2-server")
-                && report.contains("etcd-replace node"),
+                && report.contains("etcd-replace node")
+                && !report.contains("quorum-lost"),
             "{report}"
         );
         operator.assert_repairs(0, || operator.replace_with_power_cut(0, step));

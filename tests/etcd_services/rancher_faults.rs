@@ -87,7 +87,10 @@ fn probes_leave_no_false_evidence(operator: &Operator) {
     );
     let report = report_with(operator, "process-restarting");
     assert!(
-        !report["findings"].to_string().contains("unknown authority"),
+        report["findings"][0]["title"]
+            .to_string()
+            .contains("killed")
+            && !report["findings"].to_string().contains("unknown authority"),
         "{:#}",
         report["findings"]
     );

@@ -309,10 +309,51 @@ fn state_finding(
     let mut finding = rule
         .finding(member.subject(), cause)
         .with_evidence(evidence_source(process), state_text(process));
+    if let Some((title, cause)) = kill(process) {
+        finding = finding.with_title(title);
+        finding.cause = cause.to_owned();
+    }
     if let Some(error) = process.error.as_deref().filter(|e| !e.is_empty()) {
         finding = finding.with_evidence(evidence_source(process), error);
     }
     Some(with_need(view, process, finding))
+}
+
+/// A title and a cause, if the last run did not end by itself. An OOM kill has its own finding.
+fn kill(process: &ProcessObservation) -> Option<(&'static str, &'static str)> {
+    const SIGKILL: i64 = 128 + 9;
+    /// A regular shutdown logs about a dozen lines for each peer.
+    const SHUTDOWN_LINES: usize = 100;
+    match (process.state, process.exit_code) {
+        _ if process.oom_killed => None,
+        (ProcessState::Restarting | ProcessState::Exited, Some(SIGKILL)) => {
+            Some(("etcd was killed", "its last run was ended by SIGKILL"))
+        }
+        // The files of a static pod show no exit code.
+        (ProcessState::Restarting, None) if process.kind == ProcessKind::Pod => {
+            let lines = &process.log.value()?.lines;
+            let is_routine = |line: &String| {
+                [r#""level":"info""#, r#""level":"warn""#]
+                    .iter()
+                    .any(|it| line.contains(it))
+                    && ![
+                        "received signal",
+                        "closed etcd server",
+                        "server error",
+                        "failed to start",
+                    ]
+                    .iter()
+                    .any(|it| line.contains(it))
+            };
+            let has_served = lines.iter().any(|it| it.contains("serving client"))
+                || lines.len() >= SHUTDOWN_LINES;
+            (has_served && lines.iter().rev().take(SHUTDOWN_LINES).all(is_routine)).then_some((
+                "etcd was probably killed",
+                "it is not running, and its log ends without an error or a shutdown",
+            ))
+        }
+        _ => None,
+    }
 }
 
 fn with_need(view: &ClusterView<'_>, process: &ProcessObservation, finding: Finding) -> Finding {
