@@ -106,6 +106,20 @@ fn run(release: &str, recording: &Recording, kind: Kind, seed: u64, score: &mut 
     score.add(&served, acknowledged, revision, &inputs, lists);
     let later = (acknowledged.revision() - revision).max(0);
     assert!(missing <= later, "{what}: {report}");
+    // A write that was lost with the end of the log may leave no trace, so only the revision shows it.
+    let known_revision = if matches!(damage, LyingDiskAndLog) && missing == 0 {
+        revision
+    } else {
+        i64::MAX
+    };
+    if served != acknowledged.state_at(known_revision) {
+        let without_consent = salvage(Some(release), &inputs, &file.with_extension("2"), &[]);
+        assert_eq!(
+            without_consent.code,
+            Some(3),
+            "{what}: the loss is not reported: {report}"
+        );
+    }
     if report["case"] == "complete" {
         score.complete += 1;
         let claimed = acknowledged.state_at(revision);
