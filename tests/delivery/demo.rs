@@ -34,6 +34,7 @@ fn it_diagnoses_repairs_and_removes_the_cluster() {
             "db-multiref",
             "(exit code 4)",
             "$ kubectl etcd-replace node etcd-n2",
+            "$ kubectl etcd-replace repair",
             "(exit code 0)",
             "$ kubectl etcd-health",
         ],
@@ -82,7 +83,7 @@ fn the_commands_that_it_suggests_repair_the_explored_cluster() {
     let script = format!(
         "{}\n{} --yes --dial-timeout=10s --command-timeout=15s",
         line("  export PATH="),
-        line("  kubectl etcd-replace node")
+        line("  kubectl etcd-replace repair")
     );
     Stranger::new().run("sh", &["-ec", &script]).good();
     Lab::open(&LabSpec::default_root(), &lab.0)

@@ -52,7 +52,7 @@ pub fn run(lab: Lab, session: &mut Session, explore: bool) -> Result<(), ShownEr
             "  {}\n  kubectl etcd-health {access} --watch\n  \
              kubectl etcd-health explain db-multiref\n  \
              kubectl etcd-replace plan etcd-n2 {access}\n  \
-             kubectl etcd-replace node etcd-n2 {access}\n  \
+             kubectl etcd-replace repair {access}\n  \
              cargo xtask lab break --name {name}     # list the other faults\n  \
              cargo xtask lab down --name {name}      # remove the cluster",
             session.export_line()
@@ -60,14 +60,8 @@ pub fn run(lab: Lab, session: &mut Session, explore: bool) -> Result<(), ShownEr
         return Ok(());
     }
 
-    heading(printer, "Running the advised replacement");
-    let screen = anstream::adapter::strip_str(&session.screen).to_string();
-    let advice = screen
-        .lines()
-        .find_map(|line| shlex::split(line.trim().strip_prefix("$ kubectl etcd-replace ")?))
-        .ok_or_else(|| ShownError::failed("etcd-health did not advise a replacement"))?;
-    let advice: Vec<&str> = advice.iter().map(String::as_str).chain(["--yes"]).collect();
-    session.show(REPLACE, &advice, &[0])?;
+    heading(printer, "Running the plan");
+    session.show(REPLACE, &["repair", "--yes", "--ssh", &destination], &[0])?;
 
     heading(printer, "Checking the cluster again");
     // Exit code 3 is a warning, for example about this machine's slow disk.
