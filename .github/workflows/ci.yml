@@ -47,18 +47,15 @@ jobs:
           rustup target add x86_64-unknown-linux-musl aarch64-unknown-linux-musl
           x86_64-apple-darwin aarch64-apple-darwin x86_64-pc-windows-gnu
       - run: cargo xtask check-targets --all
-  other-systems:
-    # The lab needs Linux; that the programs compile on the systems themselves is seen here.
-    strategy:
-      fail-fast: false
-      matrix:
-        include:
-          # xtask too: a release for macOS is made there.
-          - { runner: macos-15, target: aarch64-apple-darwin, more: -p xtask }
-          - { runner: windows-2025, target: x86_64-pc-windows-msvc }
-    runs-on: ${{ matrix.runner }}
+  macos:
+    # The lab needs Linux, so only the quick tests run here.
+    runs-on: macos-15
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-      - run: >-
-          cargo check --locked --target ${{ matrix.target }}
-          -p kubectl-etcd-health -p kubectl-etcd-replace -p docker-inspect-run ${{ matrix.more }}
+      - run: rustup target add x86_64-unknown-linux-musl aarch64-unknown-linux-musl
+      - run: cargo test --locked --no-fail-fast
+  windows:
+    runs-on: windows-2025
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      - run: cargo check --locked -p kubectl-etcd-health -p kubectl-etcd-replace -p docker-inspect-run

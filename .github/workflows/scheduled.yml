@@ -54,6 +54,7 @@ jobs:
           - soak repair-pairs
           - soak repair-kubeadm
           - soak manual-procedures
+          - soak workstations
           - soak logs-fuzz
           - soak db-fuzz
     runs-on: ubuntu-24.04

@@ -72,6 +72,19 @@ fn a_sound_snapshot_is_told_with_its_numbers() {
 }
 
 #[test]
+fn a_snapshot_with_a_cut_or_padded_checksum_is_damaged() {
+    for change in [-31, -1, 1, 100] {
+        let (_directory, path) = broken("etcd-3.5.1-snapshot.db", |bytes| {
+            bytes.resize(bytes.len().checked_add_signed(change).unwrap(), b'\n');
+        });
+        let (report, _) = json(&path);
+        assert_eq!(report["verdict"], "damaged");
+        assert_eq!(report["database"]["fault_counts"]["snapshot_length"], 1);
+        assert_eq!(report["database"]["can_be_restored_from"], false);
+    }
+}
+
+#[test]
 fn two_files_of_the_same_history_have_the_same_hash() {
     let (old, _) = json(&fixture("etcd-3.4.23-db"));
     let (new, _) = json(&fixture("etcd-3.5.1-db"));

@@ -38,6 +38,16 @@ fn a_release_is_built_for_every_platform_that_manifests_know() {
 }
 
 #[test]
+fn every_soak_entry_has_a_row_in_the_manual() {
+    let page = include_str!("../../docs/development/soak.md");
+    let rows = page
+        .lines()
+        .filter_map(|line| line.strip_prefix("| `")?.split('`').next());
+    let entries = crate::soak::ENTRIES.iter().map(|entry| entry.name);
+    assert_eq!(Vec::from_iter(rows), Vec::from_iter(entries));
+}
+
+#[test]
 fn every_soak_entry_is_scheduled() {
     let workflow = fs::read_to_string(folder().join("scheduled.yml")).unwrap();
     let scheduled = workflow

@@ -48,7 +48,7 @@ Examples:
   # Check every cluster in the kubeconfig
   kubectl etcd-health --all-contexts
   # Check etcd in Docker (RKE1, kubespray) through each node's Docker engine
-  kubectl etcd-health --context prod --docker-host ssh://root@{address}
+  kubectl etcd-health --context prod --docker-host 'ssh://root@{address}'
   # Connect to etcd directly, with the same flags as etcdctl
   kubectl etcd-health --endpoints https://10.0.0.1:2379 --cacert ca.pem --cert c.pem --key k.pem
   # Diagnose a log

@@ -39,9 +39,9 @@ Examples:
   kubectl etcd-replace repair --ssh ubuntu@10.0.0.1
 
   # Show the plan for one member, with the equivalent manual commands
-  kubectl etcd-replace plan node-1 --ssh ubuntu@{address}
+  kubectl etcd-replace plan node-1 --ssh 'ubuntu@{address}'
   # Replace the member
-  kubectl etcd-replace node node-1 --ssh ubuntu@{address}
+  kubectl etcd-replace node node-1 --ssh 'ubuntu@{address}'
   # Resume an interrupted run
   kubectl etcd-replace resume
   # Practice on a disposable cluster

@@ -5,6 +5,5 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    cli::report_panics();
-    ExitCode::from(kubectl_etcd_replace::run())
+    cli::run_main(kubectl_etcd_replace::run)
 }

@@ -4,6 +4,7 @@
 
 pub mod error;
 pub mod human;
+mod powershell;
 pub mod retry;
 pub mod shell;
 pub mod stamp;

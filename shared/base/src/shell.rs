@@ -4,6 +4,8 @@
 
 use std::fmt::Write as _;
 
+pub use crate::powershell::{for_user_shell, quote_for_user};
+
 /// Quotes `word` so that a POSIX shell gives back exactly its bytes.
 ///
 /// Control characters other than a newline, and characters that change the reading direction,

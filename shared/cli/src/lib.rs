@@ -5,8 +5,10 @@
 mod allocator;
 pub mod completion;
 pub mod invocation;
+mod main_thread;
 pub mod output;
 mod panics;
 pub mod system;
 
+pub use main_thread::{STACK_BYTES, run_main};
 pub use panics::report_panics;

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use base::shell::quote;
+use base::shell::quote_for_user;
 use etcd_files::{
     AlarmKind, DbReport, FaultKind, FileFaultKind, FilesKind, FilesReport, Severity, Verdict,
     WalReport,
@@ -113,7 +113,7 @@ fn add_damage_steps(report: &FilesReport, database: &DbReport, steps: &mut Vec<S
     step(RECOVER_ADVICE);
     step(SALVAGE_ADVICE);
     let path = match report.files {
-        FilesKind::DataDir => quote(&report.path),
+        FilesKind::DataDir => quote_for_user(&report.path),
         // The log holds the latest writes, so the whole directory is better than the database alone.
         _ => "DATA_DIRECTORY".to_owned(),
     };

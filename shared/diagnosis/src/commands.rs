@@ -72,14 +72,16 @@ impl Commands<'_> {
     pub(crate) fn with_access_flags(&self, command: &str) -> String {
         let mut words = vec![command.to_owned()];
         words.extend(self.0.access.flags.iter().cloned());
-        words.join(" ")
+        base::shell::for_user_shell(&words.join(" "))
     }
 
     /// Like `with_access_flags`, for a command that must not be forced to use the access method `via`.
     pub(crate) fn without_via(&self, command: &str, via: Via) -> String {
-        [vec![command.to_owned()], self.flags_without(via)]
-            .concat()
-            .join(" ")
+        base::shell::for_user_shell(
+            &[vec![command.to_owned()], self.flags_without(via)]
+                .concat()
+                .join(" "),
+        )
     }
 
     fn flags_without(&self, via: Via) -> Vec<String> {
@@ -95,7 +97,7 @@ impl Commands<'_> {
     /// Builds a plugin command that reaches the nodes over ssh. It is valid as printed: the tool
     /// fills in each address, and ssh chooses the user.
     pub(crate) fn over_ssh(&self, command: &str) -> String {
-        format!("{command} {}", self.ssh_flags().join(" "))
+        base::shell::for_user_shell(&format!("{command} {}", self.ssh_flags().join(" ")))
     }
 
     pub(crate) fn ssh_flags(&self) -> Vec<String> {

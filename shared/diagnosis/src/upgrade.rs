@@ -221,7 +221,10 @@ pub fn check_data_directory(data: &DataDirectory, target: UpgradeTarget) -> Upgr
     let mut report = UpgradeReport::new(target);
     if data.is_damaged {
         let remedy = "Repair or replace the member first. For details, run:";
-        let command = format!("kubectl etcd-health db {}", base::shell::quote(&data.path));
+        let command = format!(
+            "kubectl etcd-health db {}",
+            base::shell::quote_for_user(&data.path)
+        );
         report.add_blocker(item("damaged", "the files are damaged", remedy).with_command(command));
     }
     if data.changed_while_read {

@@ -144,8 +144,16 @@ impl Run {
 
 impl Context {
     /// Creates the context of a new run, or of an unfinished one that is resumed.
-    pub fn new(cluster: Cluster, options: Options, printer: Printer, mut run: Run) -> Self {
-        run.folder = options.runs_dir.join(&run.run);
+    pub fn new(cluster: Cluster, mut options: Options, printer: Printer, mut run: Run) -> Self {
+        let runs_dir = crate::journal::directory_with(&options.runs_dir, &run.run);
+        run.folder = runs_dir.join(&run.run);
+        if runs_dir != options.runs_dir {
+            // The run has to find the snapshots that it has already saved.
+            options
+                .choices
+                .snapshot_dir
+                .get_or_insert(runs_dir.with_file_name("snapshots"));
+        }
         let since = run.begun_at.unwrap_or_else(Timestamp::now);
         Self {
             lock_holder: LockHolder {
@@ -215,7 +223,7 @@ impl Context {
             .filter(|(recorded, reached)| *recorded != reached)
         {
             return Err(ShownError::refused(format!("{} is unfinished at {recorded}, but these flags reach {reached}, which may be another cluster with the same ids", run.title()))
-        .with_hint(format!("finish that run with its own flags:\n  kubectl etcd-replace resume {} {}", run.run, run.access_flags.join(" "))));
+        .with_hint(format!("finish that run with its own flags:\n  kubectl etcd-replace resume {} {}", run.run, base::shell::for_user_shell(&run.access_flags.join(" ")))));
         }
         let journal = Journal::open(&self.options.runs_dir, &self.lock_holder.run)?;
         let (run, stored_run) = (self.run.get_mut(), Run::load(journal.directory()));

@@ -207,7 +207,9 @@ impl Options {
     ) -> String {
         let flags = flags.into_iter().flatten();
         let flags = flags.chain(self.access_flags.iter().cloned());
-        flags.fold(command, |command, flag| format!("{command} {flag}"))
+        base::shell::for_user_shell(
+            &flags.fold(command, |command, flag| format!("{command} {flag}")),
+        )
     }
 }
 

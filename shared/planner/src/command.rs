@@ -98,7 +98,7 @@ impl Command {
 
 fn plugin_line(arguments: &str, access_flags: &[String]) -> String {
     let flags = String::from_iter(access_flags.iter().map(|flag| format!(" {flag}")));
-    format!("kubectl etcd-replace {arguments}{flags}")
+    base::shell::for_user_shell(&format!("kubectl etcd-replace {arguments}{flags}"))
 }
 
 /// Plain text gets the most cautious meaning: it may change anything, and is never run automatically.

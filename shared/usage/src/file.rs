@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use base::error::ShownError;
-use base::shell::quote;
+use base::shell::quote_for_user;
 use etcd_files::format::{
     BranchElement, BucketHeader, KeyValue, LeafElement, PageHeader, PageKind, ReadAheadBuffer,
     Revision, find_files, misplaced_element, read_metas,
@@ -40,7 +40,7 @@ pub fn read_file(path: &Path, quota_bytes: Option<u64>) -> Result<Report, ShownE
     tally_database(&database, report).map_err(|error| {
         failed().caused_by(error).with_hint(format!(
             "check it with `kubectl etcd-health db {}`. If etcd is running, omit the file",
-            quote(&name)
+            quote_for_user(&name)
         ))
     })
 }
@@ -75,7 +75,7 @@ pub fn read_and_check_file(path: &Path, name: &str) -> Result<Report, ShownError
         report.conclusion = Conclusion {
             kind: Cause::Damaged,
             text: format!("The file {problem}, so these figures may be incomplete or wrong."),
-            commands: vec![format!("kubectl etcd-health db {}", quote(name))],
+            commands: vec![format!("kubectl etcd-health db {}", quote_for_user(name))],
             delete: Vec::new(),
         };
     }

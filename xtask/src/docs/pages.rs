@@ -14,6 +14,5 @@ pub fn pages() -> Result<Vec<Page>, ShownError> {
     pages.extend(man::pages()?);
     pages.extend(completions::pages());
     pages.extend(tables::pages());
-    pages.push(tables::soak_entries());
     Ok(pages)
 }

@@ -22,7 +22,7 @@ const PROCEDURES: &[&str] = &[
     "--nocapture",
 ];
 
-/// `cargo xtask docs` generates docs/development/soak-entries.md from this list.
+/// docs/development/soak.md has the result of each.
 pub const ENTRIES: &[Entry] = &[
     Entry {
         name: "inspect-round-trips",
@@ -430,6 +430,20 @@ pub const ENTRIES: &[Entry] = &[
             "--nocapture",
         ],
         env: &[("ETCD_MANUAL_CASES", "all")],
+    },
+    Entry {
+        name: "workstations",
+        what: "the Windows binaries under Wine, a compile check for macOS, and its limit on open files",
+        cargo: &[
+            "test",
+            "--workspace",
+            "--features=lab",
+            "--test",
+            "etcd_workstations",
+            "--",
+            "--test-threads=1",
+        ],
+        env: &[],
     },
     Entry {
         name: "logs-fuzz",

@@ -7,4 +7,5 @@ mod entries;
 mod filters;
 
 pub use command::Soak;
+#[cfg(test)]
 pub use entries::ENTRIES;

@@ -40,7 +40,10 @@ pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
         let mut args = args.clone();
         args.access.kube.context = Some(name.clone());
         args.access.kube.fleet = Some(fleet.clone());
-        let command = format!("kubectl etcd-health {}", args.access.to_flags().join(" "));
+        let command = format!(
+            "kubectl etcd-health {}",
+            base::shell::for_user_shell(&args.access.to_flags().join(" "))
+        );
         let result = match settings_errors.get(name) {
             Some(error) => Err(error.clone()),
             None => check_in_thread(args, cancelled.clone(), printer).await,
@@ -105,7 +108,7 @@ fn validate(args: &CheckArgs) -> Result<(), ShownError> {
     if !targets_kube_context(&access, &Environment::default()) {
         return Err(ShownError::usage(format!(
             "`{}` selects a single cluster and cannot be used for multiple contexts",
-            access.to_flags().join(" ")
+            base::shell::for_user_shell(&access.to_flags().join(" "))
         ))
         .with_hint(
             "store each cluster's addresses in ~/.config/kubectl-etcd/contexts/CONTEXT.yaml",
@@ -204,8 +207,7 @@ async fn check_in_thread(
         result
     };
     std::thread::Builder::new()
-        // As large as the main thread's stack, on which a single check runs.
-        .stack_size(8 << 20)
+        .stack_size(cli::STACK_BYTES)
         .spawn(move || drop(sender.send(check())))
         .map_err(|error| {
             ShownError::failed("cannot start a thread")

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use base::error::{Kind, ShownError};
-use base::shell::quote;
+use base::shell::quote_for_user;
 use clap::ValueHint;
 use cli::invocation::with_invoked_names;
 use cli::output::Printer;
@@ -98,7 +98,7 @@ fn read_file(path: &Path) -> Result<Report, ShownError> {
                 .caused_by(error.causes().join(": "))
                 .with_hint(format!(
                     "check it with `kubectl etcd-health db {}`",
-                    quote(&source_name)
+                    quote_for_user(&source_name)
                 ))
         })?,
     };

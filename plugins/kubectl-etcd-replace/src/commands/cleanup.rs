@@ -19,7 +19,7 @@ use crate::{exit, show};
 const EXAMPLES: &str = "\
 Examples:
   # List what was set aside on the node, and remove what you confirm by name
-  kubectl etcd-replace cleanup node-1 --docker-host ssh://root@{address}
+  kubectl etcd-replace cleanup node-1 --docker-host 'ssh://root@{address}'
   # Without a terminal: name it in full
   kubectl etcd-replace cleanup node-1 --confirm etcd-before-20261122T101530Z";
 

@@ -16,7 +16,7 @@ Examples:
   kubectl etcd-replace defrag
 
   # Raise the quota if live data fills it, and clear the alarm
-  kubectl etcd-replace defrag --quota 4GiB --ssh ubuntu@{address}
+  kubectl etcd-replace defrag --quota 4GiB --ssh 'ubuntu@{address}'
 
   # From cron: this changes nothing and exits with 0 if nothing is worth reclaiming
   kubectl etcd-replace defrag --yes --context prod";

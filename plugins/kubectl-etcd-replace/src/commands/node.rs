@@ -13,7 +13,7 @@ use crate::show::Format;
 const EXAMPLES: &str = "\
 Examples:
   # Show the plan, ask for confirmation, and replace the member over ssh
-  kubectl etcd-replace node node-1 --ssh ubuntu@{address}
+  kubectl etcd-replace node node-1 --ssh 'ubuntu@{address}'
   # If the API server is down, name any one etcd node
   kubectl etcd-replace node node-1 --ssh ubuntu@10.0.0.1
   # Use a helper pod (kubeadm 1.32 or earlier) and skip the confirmation

@@ -12,7 +12,7 @@ use crate::show::Format;
 const EXAMPLES: &str = "\
 Examples:
   # Show each step and its equivalent manual commands, without changing anything
-  kubectl etcd-replace plan node-1 --ssh ubuntu@{address}
+  kubectl etcd-replace plan node-1 --ssh 'ubuntu@{address}'
   # Print the plan as JSON
   kubectl etcd-replace plan node-1 --context prod -o json";
 

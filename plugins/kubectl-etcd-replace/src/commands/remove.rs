@@ -19,7 +19,7 @@ Examples:
   kubectl etcd-replace remove 8e9e05c52164694d
 
   # Shrink the cluster: stop the member, remove it, and set its data aside
-  kubectl etcd-replace remove cp5 --ssh ubuntu@{address}";
+  kubectl etcd-replace remove cp5 --ssh 'ubuntu@{address}'";
 
 const OVERRIDES: &[RefusalId] = &[
     RefusalId::MoreDataThanHere,

@@ -14,7 +14,7 @@ Examples:
   # Resume a run that was interrupted on this machine, with its original flags
   kubectl etcd-replace resume
   # Take over a replacement that was started on another machine
-  kubectl etcd-replace resume node-1 --docker-host ssh://root@{address}";
+  kubectl etcd-replace resume node-1 --docker-host 'ssh://root@{address}'";
 
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]

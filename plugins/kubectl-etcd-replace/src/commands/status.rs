@@ -19,7 +19,7 @@ use crate::show::{self, Format};
 const EXAMPLES: &str = "\
 Examples:
   # List unfinished runs and show who holds the lock in etcd
-  kubectl etcd-replace status --ssh ubuntu@{address}";
+  kubectl etcd-replace status --ssh 'ubuntu@{address}'";
 
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]

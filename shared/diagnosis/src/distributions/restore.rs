@@ -38,7 +38,8 @@ pub fn restore_snapshot(distribution: Option<Distribution>, path: &str) -> Remed
             "The directory does not show which distribution it belongs to. Any restore command for etcd snapshots \
              accepts the file. With kubeadm, RKE1 or systemd, this command shows the plan for the restore.",
             [format!(
-                "kubectl etcd-replace recover --dry-run --snapshot {file} --ssh USER@NODE"
+                "kubectl etcd-replace recover --dry-run --snapshot {} --ssh USER@NODE",
+                base::shell::quote_for_user(path)
             )],
         ),
     };

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use base::error::{Explain, Kind};
 use cli::system::{Lock, create_private_dir, private_executable, private_file, sync_dir};
-use etcetera::BaseStrategy as _;
 use jiff::Timestamp;
 use node::{MemberDefinition, RESCUE_AFTER, RESCUE_BEFORE};
 use serde::Serialize;
 
 use super::event::{Entry, Event};
+use super::location::{STATE_VARIABLE, directory_with};
 
 pub const JOURNAL_FILE: &str = "journal.jsonl";
 pub(crate) const DEFINITION: &str = "definition.json";
@@ -49,10 +49,12 @@ impl Explain for JournalError {
 
     fn hint(&self) -> Option<String> {
         match self {
-            Self::NoHome => Some("set XDG_STATE_HOME to a directory that only you can read".to_owned()),
-            Self::Io { .. } => Some(
-                "nothing is changed without a journal: free some space, or set XDG_STATE_HOME to another directory".to_owned(),
-            ),
+            Self::NoHome => {
+                Some("set XDG_STATE_HOME to a directory that only you can read".to_owned())
+            }
+            Self::Io { .. } => Some(format!(
+                "nothing is changed without a journal: free some space, or set {STATE_VARIABLE} to another directory"
+            )),
             _ => None,
         }
     }
@@ -73,13 +75,6 @@ fn content_error(path: &Path) -> impl FnOnce(serde_json::Error) -> JournalError 
     }
 }
 
-/// `$XDG_STATE_HOME/kubectl-etcd/replace`.
-pub fn runs_directory() -> Result<PathBuf, JournalError> {
-    let strategy = etcetera::choose_base_strategy().map_err(|_| JournalError::NoHome)?;
-    let state = strategy.state_dir().unwrap_or_else(|| strategy.data_dir());
-    Ok(state.join("kubectl-etcd").join("replace"))
-}
-
 /// The open journal of one run. No other process can open it at the same time.
 #[derive(Debug)]
 pub struct Journal {
@@ -91,6 +86,7 @@ pub struct Journal {
 impl Journal {
     /// Opens and locks the journal. Creates the directory with mode 0700 if the run is new.
     pub fn open(runs_dir: &Path, run: &str) -> Result<Self, JournalError> {
+        let runs_dir = &directory_with(runs_dir, run);
         let directory = runs_dir.join(run);
         create_private_dir(&directory).map_err(io_error(&directory, "written"))?;
         let path = directory.join(JOURNAL_FILE);
@@ -204,7 +200,7 @@ impl Journal {
 }
 
 pub fn is_in_use(runs_dir: &Path, run: &str) -> Result<bool, JournalError> {
-    let path = runs_dir.join(run).join(JOURNAL_FILE);
+    let path = directory_with(runs_dir, run).join(run).join(JOURNAL_FILE);
     // NFS locks only what is open for writing (flock(2)).
     let lock = match File::options().read(true).append(true).open(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),

@@ -248,6 +248,15 @@ impl Run {
 
 /// All runs, newest first.
 pub fn load_runs(runs: &Path) -> Result<Vec<Run>, JournalError> {
+    let mut loaded = load_directory(runs)?;
+    if let Some(roaming) = super::location::roaming_directory(runs) {
+        loaded.extend(load_directory(&roaming)?);
+    }
+    loaded.sort_by_key(|run| std::cmp::Reverse(run.begun_at));
+    Ok(loaded)
+}
+
+fn load_directory(runs: &Path) -> Result<Vec<Run>, JournalError> {
     let unreadable = io_error(runs, "read");
     let directories = match fs::read_dir(runs) {
         Ok(directories) => directories,
@@ -258,7 +267,6 @@ pub fn load_runs(runs: &Path) -> Result<Vec<Run>, JournalError> {
     for directory in directories {
         loaded.extend(Run::load(&directory.map_err(&unreadable)?.path()));
     }
-    loaded.sort_by_key(|run| std::cmp::Reverse(run.begun_at));
     Ok(loaded)
 }
 

@@ -5,11 +5,12 @@
 mod directory;
 mod event;
 mod history;
+mod location;
 mod unfinished;
 
-pub use directory::{
-    JOURNAL_FILE, Journal, JournalError, is_in_use, load_definition, runs_directory,
-};
+pub use directory::{JOURNAL_FILE, Journal, JournalError, is_in_use, load_definition};
 pub use event::{Entry, Event, Outcome};
 pub use history::{Run, load_runs, parse};
+pub(crate) use location::directory_with;
+pub use location::runs_directory;
 pub use unfinished::unfinished_runs;

@@ -2,6 +2,7 @@
 
 //! The embedded helper for this machine's architecture.
 
+#![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used)]
 
 mod commands;

@@ -126,7 +126,7 @@ impl Explain for HelperPodError {
 
     fn hint(&self) -> Option<String> {
         const NO_POD: &str =
-            "Use `--ssh USER@{address}` or, on the node, `--via local`, which need no helper pod";
+            "Use `--ssh 'USER@{address}'` or, on the node, `--via local`, which need no helper pod";
         Some(match self {
             Self::Api(error) => return error.hint(),
             Self::Ended { .. } => return None,

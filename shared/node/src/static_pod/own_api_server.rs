@@ -248,7 +248,7 @@ fn kubelet_obstacle(server: &str, target: &NodeObservation) -> Obstacle {
              with the etcd member, so no helper pod can run there"
         ),
         remedy: format!(
-            "add `--ssh USER@{{address}}`, or run this command on node {name} with `--via local`"
+            "add `--ssh 'USER@{{address}}'`, or run this command on node {name} with `--via local`"
         ),
     }
 }

@@ -113,6 +113,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "the script uses GNU options")]
     fn the_script_writes_the_manifest_and_never_the_old_one_without_its_data() {
         let root = tempfile::tempdir().unwrap();
         let manifest = root.path().join("etc/kubernetes/manifests/etcd.yaml");

@@ -27,7 +27,7 @@ pub use docker::{DockerEngine, docker_client, docker_engine};
 pub use etcd::{EtcdBinaries, EtcdRelease};
 pub use kubernetes::{KubernetesBinary, kubectl, kubernetes};
 pub(crate) use packages::ensure_node_tools;
-pub use packages::{Tool, check_privileges, ensure_tools};
+pub use packages::{Tool, check_privileges, ensure_mingw, ensure_tools};
 pub use reference_client::ReferenceClient;
 pub use releases::released_plugin;
 pub use say::say;

@@ -130,6 +130,17 @@ pub(crate) fn ensure_node_tools() -> Result<()> {
     ensure(&tools())
 }
 
+/// Installs the C compiler and the linker for Windows.
+///
+/// # Errors
+/// As [`ensure_tools`].
+pub fn ensure_mingw() -> Result<()> {
+    ensure(&[tool(
+        "x86_64-w64-mingw32-gcc",
+        &["gcc-mingw-w64-x86-64-win32"],
+    )])
+}
+
 /// Checks that this process may create the namespaces of a lab. It changes nothing.
 ///
 /// # Errors

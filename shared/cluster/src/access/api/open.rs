@@ -21,9 +21,9 @@ use super::{helper, reach};
 use crate::access::Settings;
 use crate::access::nodes::client_certificate;
 
-const GENERAL_ADVICE: &str = "no client certificate for etcd was given or found. Use --ssh USER@{address}, \
+const GENERAL_ADVICE: &str = "no client certificate for etcd was given or found. Use --ssh 'USER@{address}', \
     pass --cacert, --cert and --key, or run this command on a control-plane node with `--via local`. \
-    If Docker runs etcd, --docker-host ssh://root@{address} also works";
+    If Docker runs etcd, --docker-host 'ssh://root@{address}' also works";
 /// k3s embeds etcd, so the general advice does not apply to it.
 const K3S_ADVICE: &str = "k3s keeps etcd and its certificates on its servers: run `sudo kubectl-etcd_health` \
     on one, or read them through the API with `--via api-helper`";

@@ -305,7 +305,7 @@ fn advise_login(view: &ClusterView<'_>, login: &model::FailedLogin, finding: Fin
     );
     match &login.jump_host {
         Some(jump) => finding.with_remedy(format!("ssh cannot reach its node from here, but the node answers {jump}. Check again through that host."))
-            .with_command(Command::check(format!("{} --ssh-jump {}", commands.health_command(), quote(jump)))),
+            .with_command(Command::check(format!("{} --ssh-jump {}", commands.health_command(), base::shell::quote_for_user(jump)))),
         None => finding.with_remedy("Its node shows the cause. Make the ssh login work, and then check again.")
             .with_commands([Command::read(format!("ssh {} true", commands.ssh_arguments(&login.destination))), commands.health_command()]),
     }
