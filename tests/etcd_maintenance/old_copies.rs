@@ -5,8 +5,10 @@
 use crate::data::Data;
 use crate::repair_site::Site;
 
-const KILL: &str =
-    "systemctl stop --no-block etcd; systemctl kill -s KILL etcd || true; systemctl stop etcd";
+/// A plain `systemctl stop` sends SIGTERM first, on which etcd commits its database.
+const KILL: &str = "mkdir -p /run/systemd/system/etcd.service.d; cd /run/systemd/system/etcd.service.d; \
+    printf '[Service]\\nKillSignal=SIGKILL\\n' >kill.conf; systemctl daemon-reload; \
+    systemctl stop etcd; rm kill.conf; systemctl daemon-reload";
 const COPY: &str = "systemctl kill -s STOP etcd; cp -a /var/lib/etcd/member /var/lib/old; systemctl kill -s CONT etcd";
 const COPY_BACK: &str = "rm -r /var/lib/etcd/member; cp -a /var/lib/old /var/lib/etcd/member";
 

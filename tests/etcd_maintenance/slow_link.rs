@@ -90,6 +90,53 @@ fn a_poor_link_changes_no_finding_and_a_stall_is_survived() {
 }
 
 #[test]
+fn one_stalled_link_is_not_a_fault_of_its_member() {
+    let mut site = Site::new("stalled", 3, &[]);
+    site.user.timeouts = ["2s", "5s"];
+    let link = SlowLink::for_ssh(&site.lab.nodes()[2..]).unwrap();
+    link.set_speed(LinkSpeed::VPN);
+    // The delays spread the stall over the login, the inspection and the probes.
+    for milliseconds in (1500..5000).step_by(500) {
+        let output = std::thread::scope(|scope| {
+            scope.spawn(|| {
+                std::thread::sleep(Duration::from_millis(milliseconds));
+                link.stall(Duration::from_secs(8));
+            });
+            site.user.run(&site.user.health(""))
+        });
+        assert!(matches!(output.code, Some(0 | 1 | 3)));
+        link.stall(Duration::ZERO);
+    }
+}
+
+#[test]
+fn top_names_the_same_namespace_over_a_slow_link() {
+    let site = Site::new("top-link", 3, &[]);
+    for namespace in 0..60 {
+        let value = "x".repeat(if namespace == 37 { 60_000 } else { 3000 });
+        let puts =
+            (0..20).map(|key| format!("put /registry/secrets/team-{namespace}/s{key} {value}\n"));
+        let transaction = format!("\n{}\n\n", String::from_iter(puts));
+        site.lab
+            .etcdctl(0)
+            .arg("txn")
+            .input(transaction)
+            .ok()
+            .unwrap();
+    }
+    let link = SlowLink::for_ssh(site.lab.nodes()).unwrap();
+    link.set_speed(LinkSpeed::VPN);
+    let report = json(&site, "top --sample 0s");
+    assert!(
+        report["notes"].to_string().contains("estimate"),
+        "{}",
+        report["notes"]
+    );
+    assert_eq!(report["resources"][0]["namespaces"][0]["name"], "team-37");
+    assert_eq!(report["largest"][0]["namespace"], "team-37");
+}
+
+#[test]
 fn the_snapshot_can_stay_on_a_node() {
     let (site, _link) = site("onnode", 1);
     let replace = |directory| {

@@ -150,6 +150,47 @@ fn k3s_is_diagnosed() {
     scenarios.end();
 }
 
+/// The first server's settings name no other server. With a low `snapshot-count`, a raft snapshot names them.
+fn cure_first_server(name: &str, style: Style, snapshot_count: u32) {
+    let operator = &Operator::new(name, [style; 3]);
+    operator.shell(0, &format!("cd /etc/rancher/*; mkdir -p config.yaml.d; echo 'etcd-arg: [snapshot-count={snapshot_count}]' >config.yaml.d/60-own.yaml"));
+    operator.replace("restart n1 --ssh n2 --yes", 0, &[]);
+    operator.lab.corrupt(0).unwrap();
+    operator.shell(
+        0,
+        &format!("yes | head -c 1M >{}/member/snap/db", style.data_dir()),
+    );
+
+    let health = crate::operator::health_binary();
+    let alone = operator.on_node(0, &health, "-o json").stdout;
+    let alone: Value = serde_json::from_str(&alone).unwrap();
+    assert_eq!(alone["quorum"]["healthy_voters"], 2, "{alone:#}");
+    let recovery = operator.on_node(0, REPLACE, "recover --salvage --yes");
+    assert!(
+        !recovery.success && recovery.stderr.contains("has a quorum"),
+        "{recovery:?}"
+    );
+    let report = until("the advice", PATIENCE, || {
+        let report = Output::of(&mut operator.command(&health, "-o json --ssh n1")).json();
+        assert_eq!(report["quorum"]["healthy_voters"], 2, "{report:#}");
+        let plan = report["plan"].to_string();
+        plan.contains("etcd-replace node")
+            .then_some(report)
+            .ok_or(plan)
+    });
+    operator.assert_repairs(0, || follow_plan(operator, &report.unwrap()));
+}
+
+#[test]
+fn the_first_rke2_server_finds_its_peers_in_its_log() {
+    cure_first_server("rke2-first", Rke2, 10_000);
+}
+
+#[test]
+fn the_first_k3s_server_finds_its_peers_in_a_raft_snapshot() {
+    cure_first_server("k3s-first", K3s, 2);
+}
+
 /// Sets a quota of 20 MB in a drop-in file, which overrides `config.yaml`, and fills it through the first member.
 fn fill(operator: &Operator) {
     for node in 0..3 {

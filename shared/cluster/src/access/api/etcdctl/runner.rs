@@ -372,3 +372,26 @@ fn is_kubelet_unreachable(error: &KubeError) -> bool {
         || matches!(error, KubeError::Answered { message, .. }
             if message.contains("error dialing backend"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pod_of_rke2_has_an_endpoint_for_batched_probes() {
+        let mut process = diagnosis::testing::process(1);
+        process.config.flags = [("config-file".to_owned(), "/db/etcd/config".to_owned())].into();
+        let pod = EtcdPod {
+            process,
+            namespace: "kube-system".to_owned(),
+            name: "etcd-n1".to_owned(),
+            container: "etcd".to_owned(),
+            node: None,
+            host_address: Some("10.1.0.11".to_owned()),
+            pod_address: None,
+            environment: [].into(),
+            annotated_client_urls: Vec::new(),
+        };
+        assert_eq!(first_endpoint(&pod).unwrap().authority(), "10.1.0.11:2379");
+    }
+}
