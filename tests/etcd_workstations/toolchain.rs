@@ -43,10 +43,15 @@ pub fn build_for_windows() -> PathBuf {
     let objects = libraries.join(WINDOWS).join("lib");
     std::fs::create_dir_all(&objects).unwrap();
     for name in ["rsbegin", "rsend"] {
+        let object = objects.join(format!("{name}.o"));
+        // A new file in the toolchain would cause a rebuild.
+        if object.exists() {
+            continue;
+        }
         run(Command::new(rust().join("bin/rustc"))
             .env("RUSTC_BOOTSTRAP", "1")
             .args(["--emit=obj", "--target", WINDOWS, "-o"])
-            .arg(objects.join(format!("{name}.o")))
+            .arg(object)
             .arg(libraries.join(format!("src/rust/library/rtstartup/{name}.rs"))));
     }
     run(cargo("build --locked -Zbuild-std -p kubectl-etcd-health -p kubectl-etcd-replace -p docker-inspect-run")

@@ -34,6 +34,14 @@ impl Wine {
             binaries: crate::toolchain::build_for_windows(),
         };
         let files = lab::setup::debian_packages("trixie", PACKAGES).unwrap();
+        // An installation would add this library to Wine's own, which have a mark after the DOS header.
+        let mut zlib = fs::read(files.join("usr/x86_64-w64-mingw32/lib/zlib1.dll")).unwrap();
+        zlib[64..81].copy_from_slice(b"Wine builtin DLL\0");
+        fs::write(
+            files.join("usr/lib/x86_64-linux-gnu/wine/x86_64-windows/zlib1.dll"),
+            zlib,
+        )
+        .unwrap();
         // The packages cover /usr only in a private mount namespace.
         for (name, program) in [("wine", "wine64"), ("wineserver", "wineserver64")] {
             let script = format!(
