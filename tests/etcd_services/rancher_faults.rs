@@ -83,7 +83,7 @@ fn probes_leave_no_false_evidence(operator: &Operator) {
     operator.shell(1, &format!("cd {tls}; python3 -c \"import socket, ssl; c = ssl._create_unverified_context(certfile='client.crt', keyfile='client.key'); c.wrap_socket(socket.create_connection(('n2', 2380))).read()\" || true"));
     operator.shell(
         1,
-        "pkill -KILL -f '^(etcd|k3s server) --config'; systemctl kill -s KILL k3s || true",
+        "systemctl kill -s KILL k3s || pkill -KILL -f '^etcd --config'",
     );
     let report = report_with(operator, "process-restarting");
     assert!(
