@@ -149,9 +149,9 @@ pub fn k3s() {
     let access = (0..3).map(|node| format!("--ssh ubuntu@{} ", lab.node(node).address));
     let user = User::new(access.collect(), &lab.directory().join("bin"));
     user.expect(&user.replace("snapshot daily.db"), 0, &["k3s/server/token"]);
-    let setting = "cd /etc/rancher/k3s; mkdir -p config.yaml.d; echo 'etcd-snapshot-dir: /var/saved' > config.yaml.d/saved.yaml";
+    let setting = "cd /etc/rancher/k3s; mkdir -p config.yaml.d; echo 'etcd-snapshot-dir: /var/lib/saved' > config.yaml.d/saved.yaml";
     lab.shell(1, setting).unwrap();
-    let path = "/var/saved/daily.zip";
+    let path = "/var/lib/saved/daily.zip";
     let on_node = lab.node(1).host_path(path);
     fs::create_dir_all(on_node.parent().unwrap()).unwrap();
     fs::copy(zip(&user.file("daily.db")), on_node).unwrap();
@@ -159,6 +159,6 @@ pub fn k3s() {
         lab.shell(node.index, "systemctl stop k3s").unwrap();
         ruin(&node.host_path(Style::K3s.data_dir()).join("member"));
     }
-    let advice = ["The best is /var/saved/daily.zip", "recover --snapshot"];
+    let advice = ["The best is /var/lib/saved/daily.zip", "recover --snapshot"];
     user.expect(&user.replace("recover --yes"), REFUSED, &advice);
 }
