@@ -57,6 +57,11 @@ impl EtcdClient {
         &self.connection.endpoint
     }
 
+    #[must_use]
+    pub fn with_extra_time(&self, extra: Duration) -> Self {
+        self.with_timeout(self.call_timeout.saturating_add(extra))
+    }
+
     /// Returns a client on the same connection with a different call timeout.
     #[must_use]
     pub fn with_timeout(&self, call_timeout: Duration) -> Self {

@@ -28,6 +28,9 @@ use crate::access::api::etcdctl::PodEtcdctl;
 const IDLE_CONNECTION_WAIT: Duration = Duration::from_millis(50);
 const HASH_ATTEMPTS: usize = 5;
 const HASH_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// HashKV reads the whole database, and a timeout withholds every repair. This rate allows for a busy member.
+const HASHED_BYTES_PER_SECOND: i64 = 100_000_000;
+const MAX_HASH_SECONDS: i64 = 80;
 
 #[derive(Clone)]
 pub struct EndpointProbes {
@@ -80,6 +83,7 @@ impl EndpointProbes {
             endpoint: self.endpoint.clone(),
             header: self.header(),
             members: list.map_or_else(Vec::new, |(_, members)| members.clone()),
+            bytes_in_use: self.status.value().map_or(0, |it| it.db_size_in_use_bytes),
             client: self.client.clone(),
         }
     }
@@ -104,6 +108,7 @@ pub struct GrpcSummary {
     /// `None` if the endpoint did not respond.
     pub header: Option<ResponseHeader>,
     pub members: Vec<ListedMember>,
+    pub bytes_in_use: i64,
     pub client: Option<EtcdClient>,
 }
 
@@ -252,7 +257,12 @@ impl Prober {
     pub async fn hash(&self, response: &GrpcSummary, revision: i64) -> Probe<HashKv> {
         match (&self.etcdctl, &response.client) {
             (Some(etcdctl), _) => etcdctl.hash(&response.endpoint, revision).await,
-            (None, Some(client)) => self.hash_with_retries(client, revision).await,
+            (None, Some(client)) => {
+                let seconds =
+                    (response.bytes_in_use / HASHED_BYTES_PER_SECOND).clamp(0, MAX_HASH_SECONDS);
+                let client = client.with_extra_time(Duration::from_secs(seconds.unsigned_abs()));
+                self.hash_with_retries(&client, revision).await
+            }
             (None, None) => Probe::NotTried,
         }
     }
