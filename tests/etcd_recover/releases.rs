@@ -112,10 +112,9 @@ fn this_build_resumes_its_own_runs() {
 }
 
 fn check(up: impl Fn() -> Site, steps: fn(&str, Operation) -> &'static str) {
-    let plugins = RELEASES.map(|(commit, _)| lab::setup::released_plugin(commit).unwrap());
     let selection = std::env::var("ETCD_RELEASES").unwrap_or_default();
     let (mut site, mut scenarios, mut operations) = (up(), Scenarios::default(), Vec::new());
-    for ((commit, added), plugin) in RELEASES.into_iter().zip(&plugins) {
+    for (commit, added) in RELEASES {
         operations.extend_from_slice(added);
         let cases = operations.iter().flat_map(|&it| {
             steps(commit, it)
@@ -127,6 +126,7 @@ fn check(up: impl Fn() -> Site, steps: fn(&str, Operation) -> &'static str) {
             if !selection.split(',').any(|it| name.contains(it)) {
                 continue;
             }
+            let plugin = &lab::setup::released_plugin(commit).unwrap();
             let release = Release { commit, plugin };
             let result = scenarios.run(&name, || site.kill_and_resume(&release, operation, step));
             match &site {

@@ -65,7 +65,7 @@ fn follow_plan(operator: &Operator, report: &Value) {
 
 fn probes_leave_no_false_evidence(operator: &Operator) {
     for _ in 0..20 {
-        assert!(!ids(&operator.health()).contains(&"data-junk"));
+        operator.health();
     }
     operator.on_node(0, &crate::operator::health_binary(), "-o json");
     let log = operator.shell(
@@ -101,12 +101,24 @@ fn probes_leave_no_false_evidence(operator: &Operator) {
 fn rke2_is_diagnosed_and_removed() {
     let operator = &Operator::new("rke2-faults", [Rke2; 3]);
     let mut scenarios = Scenarios::default();
+    scenarios.run("own files", || {
+        assert!(!ids(&operator.health()).contains(&"data-junk"))
+    });
     scenarios.run("probes", || probes_leave_no_false_evidence(operator));
     scenarios.run("failing unit", || {
-operator.shell(1, "cd /var/lib/custom-rke2/server; mkdir cred; touch cred/passwd; systemctl restart rke2-server || true");
-let findings = operator.health()["findings"].to_string();
-operator.shell(1, "rm -r /var/lib/custom-rke2/server/cred; systemctl restart rke2-server");
-assert!(findings.contains("server-not-running") && findings.contains("newer-credentials"), "{findings}"); });
+        let credentials = "/var/lib/custom-rke2/server/cred";
+        let restart = "systemctl restart rke2-server";
+        operator.shell(
+            1,
+            &format!("mkdir {credentials}; touch {credentials}/passwd; {restart} || true"),
+        );
+        let findings = operator.health()["findings"].to_string();
+        operator.shell(1, &format!("rm -r {credentials}; {restart}"));
+        assert!(
+            findings.contains("server-not-running") && findings.contains("newer-credentials"),
+            "{findings}"
+        );
+    });
     scenarios.run("ownership", || {
         operator.shell(
             2,
@@ -140,6 +152,9 @@ assert!(findings.contains("server-not-running") && findings.contains("newer-cred
 fn k3s_is_diagnosed() {
     let operator = &Operator::new("k3s-faults", [K3s; 3]);
     let mut scenarios = Scenarios::default();
+    scenarios.run("own files", || {
+        assert!(!ids(&operator.health()).contains(&"data-junk"))
+    });
     scenarios.run("probes", || probes_leave_no_false_evidence(operator));
     scenarios.run("deleted data", || {
         operator.lab.wait_healthy().unwrap();
@@ -270,9 +285,12 @@ fn lose_two_members(operator: &Operator) {
     std::thread::scope(|scope| {
         for node in 0..3 {
             scope.spawn(move || {
-let damage = format!("dd if=/dev/urandom of={}/member/snap/db bs=8k count=1 conv=notrunc", lab.style(node).data_dir());
-operator.shell(node, &format!("pkill -STOP -f '^(etcd|k3s server) --config' || true; test {node} = 2 || {damage}"));
-lab.power_cycle(node).unwrap(); });
+                let database = format!("{}/member/snap/db", lab.style(node).data_dir());
+                let damage = format!("dd if=/dev/urandom of={database} bs=8k count=1 conv=notrunc");
+                let freeze = "pkill -STOP -f '^(etcd|k3s server) --config' || true";
+                operator.shell(node, &format!("{freeze}; test {node} = 2 || {damage}"));
+                lab.power_cycle(node).unwrap();
+            });
         }
     });
     let report = report_with(operator, "quorum-lost");

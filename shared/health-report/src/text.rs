@@ -170,8 +170,12 @@ pub(super) fn notes(assessment: &Assessment) -> impl Iterator<Item = String> + '
              incomplete"
                 .to_owned(),
         ),
-        ListSource::Files => Some("no member returned a member list, so this one is read from a data directory and may be out of date".to_owned()),
-ListSource::Cache => Some(
+        ListSource::Files => Some(
+            "no member returned a member list, so this one is read from a data directory \
+             and may be out of date"
+                .to_owned(),
+        ),
+        ListSource::Cache => Some(
             "no member returned a member list, so this one is cached from an earlier check"
                 .to_owned(),
         ),
