@@ -222,10 +222,9 @@ fn cure_full_database(name: &str, style: Style) {
     until("the restarts", PATIENCE, || {
         // The workload keeps writing, although each start disarms an alarm.
         let _ = operator.lab.fill(30..31);
-        operator
-            .lab
-            .shell(2, "! pgrep -f '^(etcd|k3s server) --config'")
-            .map_err(|it| it.to_string())
+        // That write waits while the servers are down, so one look after it would miss every restart.
+        let wait = r#"timeout 20 sh -c "while pgrep -f '^(etcd|k3s server) --config'; do sleep 0.2; done""#;
+        operator.lab.shell(2, wait).map_err(|it| it.to_string())
     })
     .unwrap();
     let report = operator.health();
