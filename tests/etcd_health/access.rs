@@ -129,7 +129,7 @@ fn kubernetes_alone_tells_the_addresses_and_says_what_is_missing() {
     assert!(remedy.contains("--ssh '{address}'"), "{remedy}");
     let notes = report["observation"]["access"]["notes"].to_string();
     assert!(
-        notes.contains("--docker-host ssh://root@{address}"),
+        notes.contains("--docker-host 'ssh://root@{address}'"),
         "{notes}"
     );
 

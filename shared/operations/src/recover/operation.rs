@@ -225,8 +225,8 @@ impl Step<Recovery> for Stage {
             }
             Self::Replay => "Save the source as a snapshot on this machine.".to_owned(),
             Self::Restore if recovery.is_restored_by_operator() => format!("Put it on the node of {first}, with a higher revision and without alarms, and verify it."),
-Self::Swap if recovery.is_restored_by_operator() => "Print the distribution's restore command, and stop. You run that command, and then resume.".to_owned(),
-Self::Restore => {
+            Self::Swap if recovery.is_restored_by_operator() => "Print the distribution's restore command, and stop. You run that command, and then resume.".to_owned(),
+            Self::Restore => {
                 "Restore it with a new cluster id and a higher revision, so that clients reload their data.".to_owned()
             }
             Self::Swap => {

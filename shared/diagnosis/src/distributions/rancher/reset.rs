@@ -34,14 +34,15 @@ pub fn restore_steps(distribution: Distribution, path_on_server: &str) -> Vec<St
         ));
     }
     steps.extend([
-match distribution {
-Distribution::Rke2 => "Stop rke2 on every server with `rke2-killall.sh`, because etcd outlives the unit.".to_owned(),
-_ => format!("Stop {program} on every server.") },
-// The reset fails while `server` is set. If S3 is configured, it would look for the file there.
-format!("On one server, run `{program} server --cluster-reset --server= --etcd-s3=false \
+        match distribution {
+            Distribution::Rke2 => "Stop rke2 on every server with `rke2-killall.sh`, because etcd outlives the unit.".to_owned(),
+            _ => format!("Stop {program} on every server."),
+        },
+        // The reset fails while `server` is set. If S3 is configured, it would look for the file there.
+        format!("On one server, run `{program} server --cluster-reset --server= --etcd-s3=false \
              --cluster-reset-restore-path={file}` as root, with the other flags and variables of its unit. Then \
              start the unit."),
-format!("Join the other servers, one server at a time. First set `server` to the URL of the reset server and \
+        format!("Join the other servers, one server at a time. First set `server` to the URL of the reset server and \
              configure the token, because a server without `server` creates a new, empty cluster. Then rename \
              `{ETCD_DATA_PATH}` in its data directory and start the unit.")]);
     steps
