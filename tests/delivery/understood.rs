@@ -22,9 +22,11 @@ pub fn is_understood(line: &str) -> bool {
     let Some((start, tree)) = trees.iter().find(|(start, _)| line.starts_with(start)) else {
         return false;
     };
+    let words = shlex::split(&line[start.len()..]).unwrap();
     // Dots stand for what the reader fills in, capitals for a name of theirs.
-    let words: Vec<&str> = line[start.len()..]
-        .split_whitespace()
+    let words: Vec<&str> = words
+        .iter()
+        .map(String::as_str)
         .filter(|word| !word.contains('…'))
         // The parser checks that a snapshot exists.
         .map(|word| {
