@@ -32,8 +32,8 @@ fn it_diagnoses_repairs_and_removes_the_cluster() {
         &[
             "DEGRADED",
             "db-multiref",
-            "(exit code 4)",
             "$ kubectl etcd-replace node etcd-n2",
+            "(exit code 4)",
             "$ kubectl etcd-replace repair",
             "(exit code 0)",
             "$ kubectl etcd-health",
