@@ -141,9 +141,13 @@ impl WalTail {
         entries.rfind(|it| it.index <= self.commit_index && it.checksum != 0)
     }
 
-    /// Drops the entries that no public method returns, so that the summary is small.
+    /// Settles the last committed entry, and drops the others so that the summary is small. etcd does not
+    /// sync its log for a commit alone, so after a crash the database can show a later one.
     #[must_use]
-    pub fn shortened(self) -> Self {
+    pub fn settled(mut self, database: Option<&crate::DatabaseState>) -> Self {
+        if let Some(crate::DatabaseState::Readable { applied_index, .. }) = database {
+            self.commit_index = self.commit_index.max(*applied_index);
+        }
         Self {
             entries: Vec::from_iter(self.last_committed()),
             ..self

@@ -71,12 +71,10 @@ fn run(command: &str, paths: &[PathBuf]) -> Result<(), Box<dyn Error>> {
             let tail = finish(WalTail::read(segment.metadata()?.len(), |offset, bytes| {
                 read_range(segment, offset, bytes)
             }));
-            print(&(
-                tail.map(WalTail::shortened),
-                finish(read_database_state(|offset, bytes| {
-                    read_range(database, offset, bytes)
-                })),
-            ))
+            let database = finish(read_database_state(|offset, bytes| {
+                read_range(database, offset, bytes)
+            }));
+            print(&(tail.map(|tail| tail.settled(database.as_ref())), database))
         }
         ("members", [snap_dir, wal_dir]) => print(&etcd_files::logged_members(snap_dir, wal_dir)),
         ("find", [segment, entry]) => {

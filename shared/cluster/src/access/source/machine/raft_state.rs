@@ -40,16 +40,16 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
             )
         }
     };
-    let mut tail: WalTail = tail?;
+    let tail = WalTail::settled(tail?, database.as_ref());
     // If a forced start was interrupted, its removals are only in the log.
     let mut removed_members = Vec::from_iter(tail.removed_members.iter().copied().map(MemberId));
     let (mut members, mut database_bytes, mut has_nospace_alarm) = (Vec::new(), None, false);
     if let Some(DatabaseState::Readable {
         members: stored,
         removed_members: ids,
-        applied_index,
         bytes,
         has_nospace_alarm: alarm,
+        ..
     }) = &database
     {
         (database_bytes, has_nospace_alarm) = (Some(*bytes), *alarm);
@@ -61,8 +61,6 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
                 .filter(|it| !removed_members.contains(&it.id)),
         );
         removed_members.extend(ids.iter().filter_map(|id| id.parse::<MemberId>().ok()));
-        // etcd does not sync its log for a commit alone, so after a crash the database can show a later one.
-        tail.commit_index = tail.commit_index.max(*applied_index);
     }
     let last_committed = tail.last_committed();
     let is_new = sequence == 0 && tail.is_whole_segment && tail.entry_term <= BOOTSTRAP_TERM;
