@@ -22,10 +22,12 @@ pub fn is_understood(line: &str) -> bool {
     let Some((start, tree)) = trees.iter().find(|(start, _)| line.starts_with(start)) else {
         return false;
     };
-    let words = shlex::split(&line[start.len()..]).unwrap();
+    let words = shlex::split(&line[start.len()..]);
+    assert!(words.is_some(), "`{line}` has an open quote");
     // Dots stand for what the reader fills in, capitals for a name of theirs.
     let words: Vec<&str> = words
         .iter()
+        .flatten()
         .map(String::as_str)
         .filter(|word| !word.contains('…'))
         // The parser checks that a snapshot exists.
