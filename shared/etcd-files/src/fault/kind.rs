@@ -388,7 +388,7 @@ impl FaultKind {
                  {entry}, but etcd would apply all entries after {consistent_index} again"
             ),
             Self::SnapshotLength { extra_bytes } => format!(
-                "the file was cut or extended: a snapshot ends with a sha256 of 32 bytes, but the bytes after the last page number {extra_bytes}"
+                "the file was truncated or extended: its sha256 should have 32 bytes, but has {extra_bytes}"
             ),
             Self::SnapshotHash { .. } => "the snapshot's sha256 does not match its data".to_owned(),
         }
