@@ -9,7 +9,7 @@ use model::{
 };
 
 use crate::report::Severity;
-use crate::testing::{cluster, fail_all_probes, findings, member_mut, top_finding_id};
+use crate::testing::{cluster, crash_loop, fail_all_probes, findings, member_mut, top_finding_id};
 
 /// A healthy cluster in static pods, etcd-nI on node nI.
 fn in_pods() -> Observation {
@@ -349,4 +349,26 @@ fn an_invalid_or_unapplied_manifest_is_reported() {
         found[0].evidence
     );
     assert!(!found[0].evidence[0].text.contains("hunter2"));
+}
+
+#[test]
+fn a_pod_without_an_exit_code_is_called_killed_only_if_its_log_just_ends() {
+    let is_called_killed = |log: &[&str]| {
+        let mut observation = in_pods();
+        let member = member_mut(&mut observation, 2);
+        crash_loop(member, log);
+        member.process.as_mut().unwrap().exit_code = None;
+        let findings = findings(observation);
+        let json = serde_json::to_string(&findings).unwrap();
+        json.contains("probably killed")
+    };
+    let log = include_str!("../../../../../tests/fixtures/logs/3.5.16/one-down.log");
+    let lines = Vec::from_iter(log.lines());
+    let before = |text: &str| &lines[..lines.iter().rposition(|it| it.contains(text)).unwrap()];
+    let serving = before("received signal");
+    assert!(is_called_killed(serving));
+    assert!(!is_called_killed(&lines), "a regular shutdown");
+    assert!(!is_called_killed(before("serving client")));
+    assert!(!is_called_killed(&[serving, &["panic: unknown"]].concat()));
+    assert!(!is_called_killed(&[]));
 }
