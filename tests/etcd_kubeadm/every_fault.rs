@@ -12,9 +12,10 @@ use crate::stand::Stand;
 /// known from what etcd says in its pod's log.
 const TOP: &[(&str, &str)] = &[
     ("multiref", "db-multiref"),
-    ("page-oob", "db-oob"),
     ("page-beyond-end", "db-sigbus"),
-    ("page-zeroed", "db-badtype"),
+    // The bbolt of etcd 3.5.30 checks a page's number before its bounds and its type.
+    ("page-oob", "db-pageid"),
+    ("page-zeroed", "db-pageid"),
     ("meta-both", "db-open"),
     ("db-truncated", "db-sigbus"),
     ("db-locked", "db-locked"),
