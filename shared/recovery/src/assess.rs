@@ -145,7 +145,8 @@ impl Survey<'_> {
             let log = self.members[at].log;
             log.is_some_and(|log| log.ending.has_all_entries())
         });
-        let comparable_log = reference_log.filter(|_| is_different && are_logs_whole);
+        let comparable_log = reference_log
+            .filter(|log| is_different && are_logs_whole && !self.is_past_disputed(member, log));
         candidate.has_own_writes = member.has_writes_outside(comparable_log);
         candidate.is_log_in_source =
             self.requested_source == reference && !member.has_writes_outside(reference_log);

@@ -45,6 +45,22 @@ impl Survey<'_> {
         self.lineages_relative_to(by_revision.map(|(member, _)| member))
     }
 
+    /// Whether another WAL also leads up to `reference`, but differs from that of `member` in the entries that
+    /// `reference` has purged. Nothing then shows which of those entries `reference` once held.
+    pub(super) fn is_past_disputed(
+        &self,
+        member: &MemberFacts<'_>,
+        reference: &WalHistory,
+    ) -> bool {
+        let differs = |other: &WalHistory| {
+            let ours = member.wal().into_iter().flat_map(WalHistory::entries);
+            ours.take_while(|(index, _)| *index <= reference.offset())
+                .any(|(index, entry)| other.entry(index).is_some_and(|theirs| theirs != entry))
+        };
+        let mut logs = self.members.iter().filter_map(MemberFacts::wal);
+        logs.any(|other| share_their_past(other, reference) && differs(other))
+    }
+
     /// Classifies every member, starting with only `reference` accepted as `Same`. A member is
     /// accepted if its WAL shares an entry with an accepted member's, and contradicts none of them.
     fn lineages_relative_to(&self, reference: Option<usize>) -> Lineages {

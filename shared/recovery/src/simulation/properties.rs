@@ -18,7 +18,7 @@ const REMOVED_VOTER_SEED: u64 = 96_336;
 /// In this one, the writes of a forced member lie beyond the damage in its log.
 const DAMAGED_LOG_SEED: u64 = 4300;
 /// In these, the source's log is damaged, or two logs share entries after a different past.
-const CHOICE_SEEDS: [u64; 6] = [4998, 33_012, 42_141, 46_402, 70_582, 97_570];
+const CHOICE_SEEDS: [u64; 7] = [4998, 33_012, 42_141, 46_402, 70_582, 74_359, 97_570];
 
 struct Incident {
     seed: u64,
