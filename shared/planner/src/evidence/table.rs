@@ -84,7 +84,6 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
             "docker inspect",
             "docker kill",
             "docker logs",
-            "docker rm",
             "docker stop",
             "docker update",
             "etcdctl snapshot save",
@@ -92,6 +91,13 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
             "rm",
             "tar",
         ],
+    ),
+    (
+        Test(
+            "etcd_maintenance/setups/containers.rs",
+            "a_compose_member_is_replaced",
+        ),
+        &["docker rm"],
     ),
     (
         Test("etcd_procedures/kubeadm.rs", "expiring"),
