@@ -73,6 +73,10 @@ pub(super) fn limit_writes(node: &Node, device: &Path, limits: Option<&Limits>) 
     }
     let root = cgroups.join("blkio");
     let mut groups = own_groups(&root, node);
+    // These limits are not inherited, and containerd puts its containers one level below Docker's.
+    groups.extend(Vec::from_iter(
+        groups.iter().flat_map(|group| child_groups(group)),
+    ));
     groups.push(root);
     // Zero takes a limit away.
     let bytes = limits.map_or(0, |limits| limits.bytes);
@@ -99,8 +103,11 @@ pub(super) struct Limits {
 
 /// The cgroups of the node's containers in a hierarchy.
 fn own_groups(hierarchy: &Path, node: &Node) -> Vec<PathBuf> {
-    let own = hierarchy.join(node.cgroup().trim_start_matches('/'));
-    let containers = fs::read_dir(own)
+    child_groups(&hierarchy.join(node.cgroup().trim_start_matches('/')))
+}
+
+fn child_groups(group: &Path) -> Vec<PathBuf> {
+    let containers = fs::read_dir(group)
         .into_iter()
         .flatten()
         .flatten()
