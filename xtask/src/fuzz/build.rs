@@ -30,7 +30,7 @@ pub fn build(root: &Path) -> Result<PathBuf, String> {
         .map_err(|error| error.to_string())?;
     if !built.success() {
         return Err(
-            "the targets in fuzz/ do not build (libFuzzer needs a C++ compiler)".to_owned(),
+            "the targets in fuzz/ do not build (see cargo's error above; libFuzzer needs a C++ compiler)".to_owned(),
         );
     }
     Ok(target_dir.join(host).join("release"))
