@@ -14,9 +14,9 @@ const KUBECONFIG: &str = "--kubeconfig admin-renewed.conf";
 const EVERY_NODE: &str = "--ssh ubuntu@n1 --ssh ubuntu@n2 --ssh ubuntu@n3";
 const MANIFEST: &str = "/etc/kubernetes/manifests/etcd.yaml";
 
-fn cluster(access: &str) -> (SharedLab, Operator) {
-    // A node's new address would outlast the healing of the lab that other tests share.
-    let lab = Lab::shared(LabSpec::kubeadm("procedures")).unwrap();
+/// Healing does not restore a node's address, so a scenario that changes one needs its own `lab_name`.
+fn cluster(lab_name: &str, access: &str) -> (SharedLab, Operator) {
+    let lab = Lab::shared(LabSpec::kubeadm(lab_name)).unwrap();
     let kubeadm = kubernetes(KubernetesBinary::Kubeadm).unwrap();
     for node in lab.nodes() {
         let link = node.host_path("/etc/lab/sbin/kubeadm");
@@ -29,7 +29,7 @@ fn cluster(access: &str) -> (SharedLab, Operator) {
 }
 
 pub fn inspected_then_moved() {
-    let (lab, mut operator) = cluster(KUBECONFIG);
+    let (lab, mut operator) = cluster("one-moved", KUBECONFIG);
     fs::copy(
         lab.kubeconfig(),
         operator.home.path().join("admin-renewed.conf"),
@@ -71,7 +71,7 @@ pub fn inspected_then_moved() {
 }
 
 pub fn stopped_then_all_moved() {
-    let (lab, operator) = cluster(EVERY_NODE);
+    let (lab, operator) = cluster("all-moved", EVERY_NODE);
     let keys = data(lab.etcdctl_on([lab.node(0)]), "/registry/lab.");
     let stopped = lab.node(2).host_path(model::STOPPED_MANIFEST);
     fs::create_dir_all(stopped.parent().unwrap()).unwrap();
@@ -127,7 +127,7 @@ fn issue_for(lab: &Lab, lifetime: &str) {
 
 /// A renewal that fails on the last node restarts nothing. One that succeeds restarts every API server.
 pub fn expiring() {
-    let (lab, operator) = &cluster(EVERY_NODE);
+    let (lab, operator) = &cluster("procedures", EVERY_NODE);
     issue_for(lab, "72h");
     let servers = || {
         [0, 1, 2].map(|node| {
@@ -152,7 +152,7 @@ pub fn expiring() {
 }
 
 pub fn expired() {
-    let (lab, operator) = &cluster("--ssh ubuntu@n1");
+    let (lab, operator) = &cluster("procedures", "--ssh ubuntu@n1");
     issue_for(lab, "1s");
     // A member that restarts now cannot rejoin.
     lab.node(2).stop_etcd().unwrap();
@@ -178,7 +178,7 @@ pub fn expired() {
 
 /// The probe is made impatient, so that the kubelet stops etcd three times within a few minutes.
 pub fn failing_probe() {
-    let (lab, operator) = &cluster(EVERY_NODE);
+    let (lab, operator) = &cluster("procedures", EVERY_NODE);
     let path = lab.node(2).host_path(MANIFEST);
     let original = fs::read_to_string(&path).unwrap();
     let broken = original
