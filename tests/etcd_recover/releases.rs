@@ -227,7 +227,14 @@ impl Site {
                     assert_eq!(policy.ok().unwrap().trim(), "always");
                 }
             }
-            Self::Kubeadm(lab) => lab.wait_control_plane().unwrap(),
+            Self::Kubeadm(lab) => {
+                lab.wait_control_plane().unwrap();
+                // A kubelet remembers each crash of a pod, and would delay the next fault by up to five minutes.
+                for node in [1, 2] {
+                    lab.restart_kubelet(node).unwrap();
+                }
+                lab.wait_control_plane().unwrap();
+            }
             Self::Systemd(lab) => {
                 for node in 0..3 {
                     lab.shell(node, "cd /var/lib/etcd; rm -rf *.before-* */*.before-*")
