@@ -60,7 +60,11 @@ pub fn inspected_then_moved() {
     scenarios.run("inspection over ssh", || inspect(&operator));
     scenarios.run("moved", || {
         let moved = lab.node(1).change_address().unwrap();
-        operator.follow("member-moved");
+        let report = operator.follow("member-moved");
+        // If the leader has moved, there is no leader's log until the election, so the member stays stopped.
+        if report.contains("could not be compared with the leader's") {
+            operator.follow("process-exited");
+        }
         operator.assert_healthy(3);
         assert!(data(lab.etcdctl_on([&moved]), "/registry/lab.") == keys);
         let address = "get node n2 -o jsonpath='{.status.addresses[0].address}'";
