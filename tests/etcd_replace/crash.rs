@@ -119,12 +119,15 @@ pub fn all_are_asked_for() -> bool {
 pub fn every_point(what: &str, killed_at: impl Fn(usize, bool) -> Came) {
     let mut scenarios = Scenarios::default();
     for point in 0.. {
-        for prefers_rollback in [false, true] {
+        for prefers_rollback in [true, false] {
             let name = format!("{what} {point}, rollback {prefers_rollback}");
             let came = scenarios.run(&name, || killed_at(point, prefers_rollback));
             println!("{name}: {came:?}");
-            if came == Some(Came::NotSoFar) {
-                return scenarios.end();
+            match came {
+                Some(Came::NotSoFar) => return scenarios.end(),
+                // A rollback was not possible, so the second case would be the same.
+                Some(Came::Resumed) => break,
+                Some(Came::RolledBack) | None => {}
             }
         }
     }
