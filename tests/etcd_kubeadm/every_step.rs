@@ -17,39 +17,54 @@ pub enum From {
     TheNode,
 }
 
-/// How it is stopped, from where it was begun, and from where it is resumed. Through the API a death in every step
-/// is one around some request: see `every_request`.
-const WAYS: &[(&str, [From; 2])] = &[
-    ("-INT", [From::Kubeconfig; 2]),
-    ("-INT", [From::TheNode; 2]),
-    ("-KILL", [From::TheNode; 2]),
-    ("-KILL", [From::TheNode, From::Kubeconfig]),
+/// Where a process runs, and the signal that stops it.
+type Stop = (From, &'static str);
+
+/// `every_request` covers `kill -9` through the API.
+const API_INT: Stop = (From::Kubeconfig, "-INT");
+const NODE_INT: Stop = (From::TheNode, "-INT");
+const NODE_KILL: Stop = (From::TheNode, "-KILL");
+
+/// Between them, the last two resume every killed step through the API.
+const CHAINS: &[&[Stop]] = &[
+    &[API_INT],
+    &[NODE_INT],
+    &[NODE_KILL],
+    &[NODE_KILL, API_INT],
+    &[API_INT, NODE_KILL],
 ];
 
 pub fn all() {
-    let all = lab::STEPS.iter().flat_map(|step| {
-        WAYS.iter().map(move |(signal, ways)| -> Scenario<'_> {
-            let name = format!("{ways:?}: {signal} in {step}");
-            (name, Box::new(|| stopped(*ways, step, signal)))
-        })
+    let all = CHAINS.iter().map(|stops| -> Scenario<'_> {
+        (
+            format!("{stops:?}"),
+            Box::new(|| stopped_in_each_step(stops)),
+        )
     });
     run_all(all.collect());
 }
 
-/// Begun one way, and resumed the other or the same.
-fn stopped([from, then]: [From; 2], step: &str, signal: &str) -> Stand {
-    let what = format!("{from:?} {step} {signal} {then:?}");
+/// One replacement, whose processes take turns in `stops`. Each `resume` has to reach the next step.
+fn stopped_in_each_step(stops: &[Stop]) -> Stand {
+    let what = format!("{stops:?}");
     let stand = Stand::broken(1);
     stand.lab.put("before", &what).unwrap();
     let name = stand.name(1);
-    let mark = format!("\"step\":\"{step}\"");
-    let mut child = stand.start_until(&mut command(&stand, from, &["node", &name, "--yes"]), &mark);
-    let id = tool(&child, from).to_string();
-    // One that ended just now has nothing left to be stopped in.
-    let _ = Command::new("kill").args([signal, &id]).status().unwrap();
-    let code = child.wait().unwrap().code();
+    let mut words: &[&str] = &["node", &name, "--yes"];
+    let mut turns = stops.iter().copied().cycle();
+    let mut code = None;
+    for (step, (from, signal)) in lab::STEPS.iter().zip(&mut turns) {
+        let mark = format!(r#""event":"step","step":"{step}""#);
+        let mut child = stand.start_until(&mut command(&stand, from, words), &mark);
+        let id = tool(&child, from).to_string();
+        // The last step can end before the signal arrives.
+        let _ = Command::new("kill").args([signal, &id]).status().unwrap();
+        code = child.wait().unwrap().code();
+        eprintln!("{from:?} {signal} in {step}: {code:?}");
+        words = &["resume"];
+    }
     let is_finished = stand.journal().contains("\"finished\"");
-    let resumed = run(&mut command(&stand, then, &["resume"]));
+    let resumed = run(&mut command(&stand, turns.next().unwrap().0, words));
     assert_resumed(&what, code, is_finished, &resumed);
     let read = stand.lab.etcdctl_on([stand.lab.node(1)]);
     let read = read.args(["get", "before", "--print-value-only"]);
