@@ -296,11 +296,8 @@ pub fn rounds_beside_a_plain_restore() {
     let rounds = std::env::var("ETCD_RECOVER_ROUNDS").map_or(50, |count| count.parse().unwrap());
     let (mut written, mut lossy_rounds, mut lost) = (0, 0, 0);
     for round in 0..rounds {
-        let outage = Outage::of(with_raft_snapshots(if round < rounds / 2 {
-            "3.4.23"
-        } else {
-            "3.5.16"
-        }));
+        let release = ["3.4.23", "3.5.16"][usize::from(round >= rounds / 2)];
+        let outage = Outage::of(with_raft_snapshots(release).with_short_elections());
         let keys = outage.crash(ALL);
         outage.corrupt(&[(round + 1) % 3, (round + 2) % 3]);
         let plain = lost_by_a_plain_restore(&outage, round % 3, &keys);

@@ -69,10 +69,7 @@ struct Round {
 
 fn round(seed: u64) -> String {
     let release = ["3.4.23", "3.5.30"][seed as usize / 15 % 2];
-    let mut spec = LabSpec::named(format!("mistakes-{}", &release[2..3]));
-    for (flag, value) in [("heartbeat-interval", "200"), ("election-timeout", "2000")] {
-        spec.etcd.flags.push((flag.to_owned(), value.to_owned()));
-    }
+    let spec = LabSpec::named(format!("mistakes-{}", &release[2..3])).with_short_elections();
     let mut round = Round {
         outage: Outage::of(spec.etcd(release).unwrap()),
         rng: Rng::with_seed(seed),

@@ -6,7 +6,8 @@
 
 use std::process::Stdio;
 
-use lab::{Leash, Scenarios};
+use lab::fault::Fault;
+use lab::{LabSpec, Leash, Scenarios};
 use serde_json::Value;
 
 use crate::stand::Stand;
@@ -34,7 +35,16 @@ pub struct Scene {
 
 impl Scene {
     pub fn new() -> Self {
-        let stand = Stand::broken("multiref", TARGET);
+        let stand = match all_are_asked_for() {
+            true => Stand::of(
+                LabSpec::named("crashes")
+                    .without_api()
+                    .with_short_elections(),
+            ),
+            false => Stand::new(),
+        };
+        let fault = Fault::named("multiref").unwrap();
+        stand.lab.break_(fault, TARGET).unwrap();
         stand.lab.put("before", "kill").unwrap();
         let inspect = stand.inspect(TARGET, "etcd");
         let members = format!("{:?}", stand.lab.member_list(0).unwrap());

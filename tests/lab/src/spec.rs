@@ -108,6 +108,15 @@ impl LabSpec {
         self
     }
 
+    /// With RKE's timeout of five seconds, a test of many rounds mostly waits for elections.
+    #[must_use]
+    pub fn with_short_elections(mut self) -> Self {
+        for (flag, value) in [("heartbeat-interval", "200"), ("election-timeout", "2000")] {
+            self.etcd.flags.push((flag.to_owned(), value.to_owned()));
+        }
+        self
+    }
+
     /// The lab's own folder.
     pub fn folder(&self) -> PathBuf {
         self.root.join(&self.name)
