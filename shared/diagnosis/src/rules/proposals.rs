@@ -10,6 +10,7 @@ use super::rank;
 use crate::blockers::would_fail;
 use crate::distributions::HasProcedures as _;
 use crate::report::{Evidence, Finding, Severity};
+use crate::view::log_reading::MEMBER_ID_MISMATCH;
 use crate::view::{ClusterView, MemberView};
 
 /// What the findings of these rules need, unless a finding says otherwise.
@@ -86,6 +87,10 @@ fn proposals_of(view: &ClusterView<'_>, position: usize, finding: &mut Finding) 
     if let StartSafety::Unsafe { hazard, evidence } = view.start_safety(member)
         && member.listed().is_some()
     {
+        // The files explain this message, so nothing is left to investigate on the node.
+        if hazard == Hazard::OtherIdentity && finding.id == MEMBER_ID_MISMATCH {
+            proposal.need = Need::Attention;
+        }
         let keeps_data =
             matches!(proposal.need, Need::Attention | Need::NodeRepair) && !has_operation;
         let is_repairable = matches!(

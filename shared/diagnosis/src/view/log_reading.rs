@@ -10,6 +10,8 @@ use model::MemberObservation;
 
 /// The signature of a member that the cluster has removed.
 pub(crate) const MEMBER_REMOVED: &str = "member-removed";
+/// The signature of a member that receives messages for another member id.
+pub(crate) const MEMBER_ID_MISMATCH: &str = "member-id-mismatch";
 /// Signatures of a wrong cluster id or membership. If a healthy member logs one, its peer is at fault.
 const PEER_IDENTITY_RANKS: std::ops::RangeInclusive<u8> = 20..=25;
 /// Signatures of rejected connections. On a healthy member, they concern the other party's certificate.

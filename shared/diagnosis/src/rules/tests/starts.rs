@@ -5,6 +5,7 @@
 use model::{LogContent, MemberId, Observation, ProcessState, StoredRaftState, WalIdentity};
 
 use super::joins::{REPLACE_COMMAND, advice, with_stopped_member};
+use crate::rules::assess;
 use crate::testing::*;
 
 pub(super) type Change = fn(&mut StoredRaftState, &mut WalIdentity);
@@ -103,6 +104,24 @@ fn a_forced_member_is_stopped_before_its_repair_after_its_peers_have_exited() {
     }
     crash_loop(member_mut(&mut observation, 3), &[line]);
     assert!(planned_commands(observation)[0].ends_with("10.0.0.3 sudo docker stop etcd"));
+}
+
+#[test]
+fn a_logged_id_mismatch_that_the_files_confirm_needs_no_manual_step() {
+    let line = "2026-11-22 07:59:59.101112 E | rafthttp: streaming request ignored (ID mismatch got a100000000000003 want beef)";
+    let cases: [(Change, bool); 2] = [
+        (|_, identity| identity.member = MemberId(0xbeef), true),
+        (|_, _| (), false),
+    ];
+    for (change, is_confirmed) in cases {
+        let mut observation = with_files(change);
+        set_log(member_mut(&mut observation, 3), &[line]);
+        let assessment = assess(observation);
+        assert_eq!(assessment.findings[0].id, "member-id-mismatch");
+        let first = &assessment.plan.steps[0].remedy;
+        let replaces = first.commands.concat() == REPLACE_COMMAND;
+        assert_eq!(replaces, is_confirmed, "{first:?}");
+    }
 }
 
 #[test]
