@@ -49,7 +49,10 @@ fn survivor_dies(step: &str) -> Stand {
     if step == "set-aside" {
         health_blames_etcd(&stand);
     }
-    stand.lab.node(SURVIVOR).start_etcd().unwrap();
+    // Without a quorum, the kubelet tries for minutes to delete the mirror pod, and starts no pod meanwhile.
+    let survivor = stand.lab.node(SURVIVOR);
+    survivor.kill_service("kubelet", "KILL").unwrap();
+    survivor.start_etcd().unwrap();
     goes_on(&stand, step, code);
     stand
 }
