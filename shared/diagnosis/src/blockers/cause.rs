@@ -29,9 +29,8 @@ struct Cause {
 /// that evidence may then be outdated.
 pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Refusal> {
     let is_running = member.process_state() == ProcessState::Running;
-    if let Some(refusal) = refusal_for_first_cause(view, member, is_running)
-        && !has_outdated_permission_error(member)
-    {
+    let ignores_log = has_outdated_permission_error(member);
+    if let Some(refusal) = refusal_for_first_cause(view, member, is_running, ignores_log) {
         return Some(refusal);
     }
     let storage = member.storage().filter(|it| it.is_unwritable())?;
@@ -82,17 +81,17 @@ fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (view, member) = (&candidate.view, candidate.member()?);
     // `candidate.process` is observed only once, so it is outdated after the replacement has begun.
     let is_running = candidate.process == ProcessState::Running && !candidate.is_resumed;
-    let mut refusal = refusal_for_first_cause(view, member, is_running)?;
-    refusal.remedy += " If its data is also damaged, replace it after that.";
     // A stopped member's log keeps its last error until the next start, so the start command goes first.
     let process = member.observed.process.as_ref()?;
     let is_stopped = matches!(process.state, ProcessState::Exited | ProcessState::Created);
-    if is_stopped
-        && let Some(start) = view.safe_start_command(member)
-        && view.may_start_members()
-    {
-        refusal.commands.insert(0, start);
-    }
+    let start = view
+        .safe_start_command(member)
+        .filter(|_| is_stopped && view.may_start_members());
+    // A start is the better evidence where it is allowed, because it also tests ACLs and SELinux labels.
+    let ignores_log = start.is_none() && has_outdated_permission_error(member);
+    let mut refusal = refusal_for_first_cause(view, member, is_running, ignores_log)?;
+    refusal.remedy += " If its data is also damaged, replace it after that.";
+    refusal.commands.splice(..0, start);
     Some(refusal)
 }
 
@@ -101,6 +100,7 @@ fn refusal_for_first_cause(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
     is_running: bool,
+    ignores_log: bool,
 ) -> Option<Refusal> {
     let process = member.observed.process.as_ref()?;
     if member.health.is_healthy() {
@@ -111,7 +111,7 @@ fn refusal_for_first_cause(
         .or_else(|| moved_node_cause(view, member))
         .or_else(|| {
             logged_cause(member, Origin::Node, is_running)
-                .filter(|_| !has_outdated_bind_error(view, member))
+                .filter(|_| !ignores_log && !has_outdated_bind_error(view, member))
         })
         .or_else(|| address_cause(view, member, process, is_running))
         .or_else(|| connection_cause(view, member, is_running))

@@ -6,10 +6,11 @@ use model::{
     DiskEntry, EtcdConfig, FileAccess, FileSystem, HostFacts, Ownership, ProcessState, StorageFacts,
 };
 
-use crate::blockers::would_fail;
+use super::starts::{Change, FORCED, with_files};
+use crate::blockers::{Candidate, would_fail};
 use crate::report::Finding;
 use crate::testing::*;
-use crate::view::ClusterView;
+use crate::view::{ClusterView, Target};
 
 /// The finding about a member whose log ends with `error`, while `down` members have that fault.
 fn finding(error: &str, storage: &StorageFacts, down: usize) -> Finding {
@@ -141,6 +142,33 @@ fn an_old_log_does_not_block_a_recovery_after_the_owner_was_corrected() {
         });
         let view = ClusterView::new(&observation);
         assert_eq!(would_fail(&view, &view.members[2]).is_some(), is_blocked);
+    }
+}
+
+#[test]
+fn an_old_permission_error_blocks_a_replacement_only_if_a_start_can_clear_it() {
+    let line = "2026-11-22 07:32:27.101112 C | etcdmain: cannot access data directory: open /d/.touch: permission denied";
+    let cases: [(Change, bool, bool); 3] = [
+        (FORCED, true, false),
+        (FORCED, false, true),
+        (|_, _| (), true, true),
+    ];
+    for (change, is_corrected, is_blocked) in cases {
+        let mut observation = with_files(change);
+        let mut ownership = owned_by_root("/d").ownership.unwrap();
+        ownership.obstacle.take_if(|_| is_corrected);
+        let storage = nodes::host(&mut observation, 3).storage.as_mut().unwrap();
+        storage.ownership = Some(ownership);
+        let member = member_mut(&mut observation, 3);
+        set_log(member, &[line]);
+        let flags = &mut member.process.as_mut().unwrap().config.flags;
+        flags.insert("data-dir".to_owned(), "/d".to_owned());
+        let target = Target::new(Some(&listed(3)), None);
+        let blockers = Candidate::new(ClusterView::new(&observation), target).blockers();
+        let is_refused = blockers
+            .iter()
+            .any(|it| it.id == planner::RefusalId::WouldFail);
+        assert_eq!(is_refused, is_blocked, "{blockers:?}");
     }
 }
 
