@@ -364,5 +364,22 @@ fn three_members_and_a_snapshot_from_the_leader() {
             .with_member(1, |_| ());
         assert_refused(&case.run(&[]), "Review the 1 key");
         case.with_member(2, |_| ()).assert_exact(&[]);
+        a_changed_sub_revision_does_not_remove_its_key(&recorded);
     }
+}
+
+/// The property test made these files. In `m0`, the tree has a gap and the key's sub-revision a flipped bit.
+fn a_changed_sub_revision_does_not_remove_its_key(recorded: &Recorded) {
+    const KEY: &str = "/registry/configmaps/default/object-4";
+    let files = tempfile::tempdir().unwrap();
+    let archive = include_bytes!("changed-sub-revision.tar.xz").to_vec();
+    let tar = lab::Run::new("tar").arg("-xJf-").dir(files.path());
+    tar.input(archive).ok().unwrap();
+    let mut case = recorded.case();
+    case.inputs
+        .extend(["m0", "m1", "m2"].map(|member| files.path().join(member)));
+    assert_refused(&case.run_with(Some("3.5.16"), &[]), ACCEPT);
+    assert_eq!(case.run_with(Some("3.5.16"), &[ACCEPT]).code, Some(0));
+    assert!(Bolt(&case.result()).state().contains_key(KEY));
+    assert!(case.list("review").contains(&format!("{KEY}\t")));
 }

@@ -102,11 +102,22 @@ impl<'a> NewestRecords<'a> {
             if !found.is_compacted() {
                 self.withhold(found, ReviewReason::Withheld);
             }
-        } else if previous.is_some_and(|previous| is_too_weak_to_replace(found, previous)) {
+        } else if previous.is_some_and(|previous| is_too_weak_to_replace(found, previous))
+            || self.would_hide_dispute(found)
+        {
             self.withhold(found, ReviewReason::Withheld);
         } else {
             self.accept(found);
         }
+    }
+
+    /// Whether `found` would remove a key that an intact tree holds and another tree omits. A flipped bit in
+    /// a sub-revision has that effect, because each tree then seems to have compacted the other's record.
+    fn would_hide_dispute(&self, found: FoundRecord<'_>) -> bool {
+        let stored = self.records[found.record.key.position()];
+        stored.is_some_and(|it| it.is_put() && it.evidence == RecordEvidence::Complete)
+            && found.evidence < RecordEvidence::Complete
+            && found.is_compacted()
     }
 
     /// Makes `found` the newest record, and clears the doubts about its key. The key stays in doubt if
