@@ -60,6 +60,14 @@ pub(super) async fn read_server(machine: &dyn Machine, pid: u32) -> Option<Runni
         true => machine.real_path(&format!("/proc/{pid}/cwd")).await.ok(),
         false => Some(String::new()),
     };
+    // A crash-looping etcd can exit between these reads, and would then look like another, unnamed server.
+    let is_incomplete = environment.is_empty()
+        || cgroup.is_err()
+        || working_directory.is_none()
+        || config.get("config-file").is_some();
+    if is_incomplete && has_exited(machine, pid).await {
+        return None;
+    }
     // Only its owner can read a process's environment, which may have more settings.
     if let Some(directory) = working_directory.filter(|_| !environment.is_empty()) {
         config = config.with_defaults(&directory);
@@ -75,6 +83,13 @@ pub(super) async fn read_server(machine: &dyn Machine, pid: u32) -> Option<Runni
         config,
         environment,
     })
+}
+
+/// Reads a single byte, so that a machine that remembers results does not return the earlier command line.
+async fn has_exited(machine: &dyn Machine, pid: u32) -> bool {
+    let path = format!("/proc/{pid}/cmdline");
+    let start = machine.read_range(&path, 0, 1).await;
+    start.unwrap_or_default().is_empty()
 }
 
 /// Reads etcd's `--config-file`, whose path is relative to `root`.

@@ -9,7 +9,7 @@ use model::{Distribution, ProcessKind, ProcessObservation, ProcessState};
 use net::{Pem, TlsMaterial};
 use tempfile::TempDir;
 
-use super::process::unit_from_cgroups;
+use super::process::{read_server, unit_from_cgroups};
 use super::{
     InstallationSearch, find_installation, logs, manifest_folder, process_state, running_servers,
 };
@@ -230,6 +230,30 @@ async fn proxies_and_other_programs_are_not_servers() {
         .map(|s| (s.pid, s.config.get("name")))
         .collect();
     assert_eq!(found, [(5, Some("a"))]);
+}
+
+#[tokio::test]
+async fn a_process_that_exits_is_never_reported_without_its_settings() {
+    let machine = LocalMachine::with_root("/".as_ref());
+    for _ in 0..200 {
+        // This stand-in for etcd exits when its input is closed.
+        let mut child = std::process::Command::new("cat")
+            .env("ETCD_NAME", "a")
+            .stdin(std::process::Stdio::piped())
+            .spawn()
+            .unwrap();
+        let pid = child.id();
+        let has_name = async || {
+            let server = read_server(&machine, pid).await?;
+            Some(server.config.get("name") == Some("a"))
+        };
+        while has_name().await != Some(true) {}
+        drop(child.stdin.take());
+        while let Some(has_name) = has_name().await {
+            assert!(has_name);
+        }
+        child.wait().unwrap();
+    }
 }
 
 #[tokio::test]
