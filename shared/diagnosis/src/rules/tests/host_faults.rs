@@ -146,6 +146,27 @@ fn an_old_log_does_not_block_a_recovery_after_the_owner_was_corrected() {
 }
 
 #[test]
+fn an_old_permission_error_does_not_hide_an_expired_certificate() {
+    let line = "2026-11-22 07:32:27.101112 C | etcdmain: cannot access data directory: open /d/.touch: permission denied";
+    let mut observation = nodes::all_expired(None);
+    let mut storage = owned_by_root("/d");
+    storage.ownership.as_mut().unwrap().obstacle = None;
+    for index in 1..=3 {
+        let mut host = nodes::host(&mut observation, index).clone();
+        host.storage = Some(storage.clone());
+        let member = member_mut(&mut observation, index);
+        crash_loop(member, &[line]);
+        let process = member.process.as_mut().unwrap();
+        (process.state, process.host) = (ProcessState::Exited, Some(host));
+        let flags = &mut process.config.flags;
+        flags.insert("data-dir".to_owned(), "/d".to_owned());
+    }
+    let view = ClusterView::new(&observation);
+    let refusal = format!("{:?}", would_fail(&view, &view.members[2]));
+    assert!(refusal.contains("has expired"), "{refusal}");
+}
+
+#[test]
 fn an_old_permission_error_blocks_a_replacement_only_if_a_start_can_clear_it() {
     let line = "2026-11-22 07:32:27.101112 C | etcdmain: cannot access data directory: open /d/.touch: permission denied";
     let cases: [(Change, bool, bool); 3] = [
