@@ -105,7 +105,9 @@ impl Summary {
                 "The replay differs from the pages in {}. {at_risk}",
                 pluralize(self.differing_records, "record")
             ),
-            SalvageCompleteness::Incomplete => format!("No complete tree was found. {at_risk}"),
+            SalvageCompleteness::Incomplete => {
+                format!("No complete tree was confirmed. {at_risk}")
+            }
         }];
         if !self.is_final {
             claims.push(format!("etcd will replay {writes} from the log, and the result will be compared with the pages."));
