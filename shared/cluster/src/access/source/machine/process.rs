@@ -61,11 +61,13 @@ pub(super) async fn read_server(machine: &dyn Machine, pid: u32) -> Option<Runni
         false => Some(String::new()),
     };
     // A crash-looping etcd can exit between these reads, and would then look like another, unnamed server.
-    let is_incomplete = environment.is_empty()
+    // A local read can also end midway. The node helper reads a file at once, which saves this round trip.
+    let may_be_incomplete = machine.is_local()
+        || environment.is_empty()
         || cgroup.is_err()
         || working_directory.is_none()
         || config.get("config-file").is_some();
-    if is_incomplete && has_exited(machine, pid).await {
+    if may_be_incomplete && has_exited(machine, pid).await {
         return None;
     }
     // Only its owner can read a process's environment, which may have more settings.
