@@ -139,7 +139,17 @@ impl MemberFacts<'_> {
         let has_keys = |database: &AppliedState| database.revision > model::EMPTY_REVISION;
         self.wal().is_some_and(WalHistory::has_writes)
             || self.live.as_ref().is_some_and(has_keys)
-            || self.sound_database().is_some_and(|db| has_keys(&db.state))
+            || match self.sound_database() {
+                Some(database) => has_keys(&database.state),
+                None => self.has_files && !self.has_log_of_every_write(),
+            }
+    }
+
+    /// Whether the WAL shows all that a damaged database can hold. A purge, a restore or a leader's snapshot
+    /// leaves writes in the database alone.
+    fn has_log_of_every_write(&self) -> bool {
+        self.log
+            .is_some_and(|log| log.has_full_history && log.ending.has_all_entries())
     }
 }
 

@@ -300,10 +300,15 @@ fn a_choice_that_loses_no_write_keeps_those_of_every_other_choice() {
             let member = members.position(|it| choice.commands[0] == it.name);
             incident.restored_writes(outcomes[member.unwrap()].source().unwrap())
         }));
+        // No choice is offered for a damaged database, but a salvage can still read it.
+        let damaged = incident.readings.iter().filter(|it| !it.is_database_sound);
+        let disks = damaged.filter_map(|it| it.disk.as_ref());
+        let salvageable = Vec::from_iter(disks.map(|disk| BTreeSet::from_iter(disk.keys())));
         for (choice, own) in offered.iter().zip(&kept) {
             if choice.text().contains("loses no write") {
                 claims += 1;
-                let mut lost = kept.iter().flat_map(|other| other.difference(own));
+                let others = kept.iter().chain(&salvageable);
+                let mut lost = others.flat_map(|other| other.difference(own));
                 if let Some(write) = lost.find(|it| incident.world.acknowledged.contains_key(*it)) {
                     failures.push(format!("w{write}, {offered:?} with {incident}"));
                 }
