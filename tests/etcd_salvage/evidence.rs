@@ -365,6 +365,7 @@ fn three_members_and_a_snapshot_from_the_leader() {
         assert_refused(&case.run(&[]), "Review the 1 key");
         case.with_member(2, |_| ()).assert_exact(&[]);
         a_changed_sub_revision_does_not_remove_its_key(&recorded);
+        a_changed_revision_is_noticed_in_any_order_of_the_files(&recorded);
     }
 }
 
@@ -382,4 +383,31 @@ fn a_changed_sub_revision_does_not_remove_its_key(recorded: &Recorded) {
     assert_eq!(case.run_with(Some("3.5.16"), &[ACCEPT]).code, Some(0));
     assert!(Bolt(&case.result()).state().contains_key(KEY));
     assert!(case.list("review").contains(&format!("{KEY}\t")));
+}
+
+/// These databases come from etcd 3.5.16, and have no WAL.
+/// - In `put`, each member has lost another leaf, and `m3` has the record of `k117` at 82_3 instead of 82_2.
+/// - In `deletion`, the last record of `m2` is at 215_1 instead of 213_1, and `m3` has lost that leaf.
+fn a_changed_revision_is_noticed_in_any_order_of_the_files(recorded: &Recorded) {
+    let files = tempfile::tempdir().unwrap();
+    let archive = include_bytes!("changed-revisions.tar.xz").to_vec();
+    let tar = lab::Run::new("tar").arg("-xJf-").dir(files.path());
+    tar.input(archive).ok().unwrap();
+    let refused_case = |name: &str, order: &str| {
+        let mut case = recorded.case();
+        let path = |member| files.path().join(format!("{name}/m{member}"));
+        case.inputs.extend(order.chars().map(path));
+        assert_refused(&case.run_with(None, &[]), ACCEPT);
+        case
+    };
+    for order in ["213", "231", "23", "123", "321", "31", "32"] {
+        let case = refused_case("put", order);
+        assert_eq!(case.run_with(None, &[ACCEPT]).code, Some(0));
+        let state = Bolt(&case.result()).state();
+        assert!(state.contains_key("/registry/cm/k117"), "{order}");
+        assert!(case.list("review").contains("/registry/cm/k117\t"));
+    }
+    for order in ["23", "32", "2"] {
+        refused_case("deletion", order);
+    }
 }

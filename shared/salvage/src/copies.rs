@@ -35,7 +35,7 @@ pub(crate) enum RecordEvidence {
     Logged,
     /// A verified tree links the record.
     Linked,
-    /// Like `Linked`, and the tree has no gap up to the compact revision, so it shows which keys existed.
+    /// Like `Linked`, and no record is missing up to the compact revision, so the trees show which keys existed.
     Complete,
 }
 

@@ -103,7 +103,33 @@ impl<'a> History<'a> {
         }
         let successors = history.compare_with_leaves(usable_dbs);
         history.mark_skipped_by_leaves(successors);
+        history.mark_complete_records();
         Ok(history)
+    }
+
+    /// Marks the linked records on which [`Self::complete_until`] relies: those of the primary tree up to its
+    /// first gap, and the consecutive ones after it. Together they show which keys existed, as one intact tree
+    /// does, so a tree that skips one of them must not remove its key.
+    fn mark_complete_records(&mut self) {
+        let Some(last) = self.complete_until() else {
+            return;
+        };
+        let (tree, pages) = (&self.primary.verified.tree, &self.primary.pages);
+        let gap = tree.intact_until();
+        if gap.main > self.compact_revision {
+            return;
+        }
+        let revisions = tree.records().map(|at| pages.records[at].revision);
+        let before_gap = revisions.take_while(|revision| is_before(*revision, gap));
+        let mut positions = Vec::from_iter(before_gap.map(|revision| self.position(revision)));
+        positions.extend(self.position(gap)..self.position(Revision::first_of(last + 1)));
+        for position in positions {
+            if let Some(found) = self.records.get_mut(position)
+                && found.evidence == RecordEvidence::Linked
+            {
+                found.evidence = RecordEvidence::Complete;
+            }
+        }
     }
 
     /// Sets `is_damaged` where entries outside `log` contradict a value. Such entries exist if damage split
@@ -149,7 +175,8 @@ impl<'a> History<'a> {
                 for next in following.chain([run.until]) {
                     let next_index = self.position_after(index, next);
                     if let Some(found) = self.records.get_mut(index) {
-                        found.ends_revision |= next.main > found.record.revision.main;
+                        found.ends_revision |=
+                            ends_transaction(found.record.revision, next, self.compact_revision);
                     }
                     self.mark_skipped_by_tree(index + 1, next_index);
                     index = next_index;
@@ -210,7 +237,11 @@ impl<'a> History<'a> {
                         successors[index] = next.max(successors[index]);
                         self.records[index].ends_revision |= next == index + 1
                             && self.records[next].is_confirmed()
-                            && pair[1].revision.main > pair[0].revision.main;
+                            && ends_transaction(
+                                pair[0].revision,
+                                pair[1].revision,
+                                self.compact_revision,
+                            );
                     }
                     index = next;
                 }
@@ -343,6 +374,13 @@ impl<'a> History<'a> {
         }
         merged
     }
+}
+
+/// Whether the record at `revision` is the last of its transaction, given that `next` follows it on a page. No
+/// revision is skipped after the compaction, so a later `next` has a flipped bit and may be of that transaction.
+fn ends_transaction(revision: Revision, next: Revision, compact_revision: i64) -> bool {
+    let latest = Revision::first_of(revision.main.max(compact_revision) + 1);
+    next.main > revision.main && !is_before(latest, next)
 }
 
 /// The records with the `wanted` evidence to match with WAL entries, except the certainly damaged ones.

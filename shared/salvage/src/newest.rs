@@ -64,6 +64,19 @@ impl<'a> NewestRecords<'a> {
             if found.dispute == Dispute::Key && found.is_confirmed() && !found.is_compacted() {
                 lasting_doubts.push((record.key, ReviewReason::Disputed));
             }
+            // A transaction puts a key only once, so one of two such records has a flipped sub-revision.
+            let is_linked_put =
+                |it: &FoundRecord<'_>| it.is_put() && it.evidence >= RecordEvidence::Linked;
+            if let Some(stored) = &mut newest.records[record.key.position()]
+                && stored.record.revision.main == record.revision.main
+                && is_linked_put(stored)
+                && is_linked_put(found)
+                && found.is_compacted()
+            {
+                stored.compaction_sign = CompactionSign::None;
+                lasting_doubts.push((record.key, ReviewReason::Disputed));
+                continue;
+            }
             newest.add(*found);
         }
         // If one intact tree holds a key and another tree omits it, keep the key and dispute it.
