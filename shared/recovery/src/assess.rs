@@ -139,15 +139,18 @@ impl Survey<'_> {
         let member = &self.members[at];
         let reference_log = reference.and_then(|at| self.members[at].wal());
         let is_different = candidate.history == Lineage::Different;
-        // Compare writes only between whole WALs, because an unreadable part can add or replace
-        // some. Without a WAL to compare with, every write counts as the member's own.
+        // Compare writes only between whole WALs, because an unreadable part can add or replace some. After a
+        // restore, equal WALs can follow different snapshots. Without a WAL to compare with, every write counts
+        // as the member's own.
         let are_logs_whole = reference.into_iter().chain([at]).all(|at| {
             let log = self.members[at].log;
             log.is_some_and(|log| log.ending.has_all_entries())
+                && self.began_with_restore(at) != Some(true)
         });
         let comparable_log = reference_log
             .filter(|log| is_different && are_logs_whole && !self.is_past_disputed(member, log));
-        candidate.has_own_writes = member.has_writes_outside(comparable_log);
+        candidate.has_own_writes =
+            member.has_writes_outside(comparable_log) || member.may_have_unread_writes();
         candidate.is_log_in_source =
             self.requested_source == reference && !member.has_writes_outside(reference_log);
 

@@ -73,7 +73,7 @@ impl Survey<'_> {
         known.is_some_and(|(a, b)| a != b)
     }
 
-    fn began_with_restore(&self, at: usize) -> Option<bool> {
+    pub(super) fn began_with_restore(&self, at: usize) -> Option<bool> {
         self.members[at].wal()?.began_with_restore()
     }
 
@@ -259,6 +259,31 @@ mod tests {
             let log = evidence.candidates[0].log.unwrap();
             assert!(log.is_complete && !evidence.candidates[0].has_sound_files);
             assert_eq!(evidence.candidates[0].is_log_in_source, !is_ahead);
+        }
+    }
+
+    #[test]
+    fn equal_writes_in_two_histories_prove_nothing_after_a_restore_or_damage() {
+        for (is_restored, is_damaged) in [(false, false), (true, false), (false, true)] {
+            let [forced, source] = [1, 2].map(|checksum| {
+                let (mut log, term, kind) = (log(is_restored), 2, EntryKind::Internal);
+                log.add_entry(
+                    17,
+                    LogEntry {
+                        term,
+                        checksum,
+                        kind,
+                    },
+                );
+                log
+            });
+            let mut survey = survey(member(&forced, 17, 9), member(&source, 17, 9));
+            survey.requested_source = Some(1);
+            survey.members[0].has_files = true;
+            survey.members[0].database.take_if(|_| is_damaged);
+            let member = &survey.evidence().candidates[0];
+            assert_eq!(member.history, Lineage::Different);
+            assert_eq!(member.has_own_writes, is_restored || is_damaged);
         }
     }
 

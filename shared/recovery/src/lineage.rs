@@ -139,17 +139,16 @@ impl MemberFacts<'_> {
         let has_keys = |database: &AppliedState| database.revision > model::EMPTY_REVISION;
         self.wal().is_some_and(WalHistory::has_writes)
             || self.live.as_ref().is_some_and(has_keys)
-            || match self.sound_database() {
-                Some(database) => has_keys(&database.state),
-                None => self.has_files && !self.has_log_of_every_write(),
-            }
+            || self.sound_database().is_some_and(|db| has_keys(&db.state))
     }
 
-    /// Whether the WAL shows all that a damaged database can hold. A purge, a restore or a leader's snapshot
-    /// leaves writes in the database alone.
-    fn has_log_of_every_write(&self) -> bool {
-        self.log
-            .is_some_and(|log| log.has_full_history && log.ending.has_all_entries())
+    /// Whether a damaged database may hold writes that the WAL does not show. A purge, a restore or a leader's
+    /// snapshot leaves writes in the database alone.
+    pub(super) fn may_have_unread_writes(&self) -> bool {
+        let has_whole_log = self
+            .log
+            .is_some_and(|log| log.has_full_history && log.ending.has_all_entries());
+        self.has_files && self.sound_database().is_none() && !has_whole_log
     }
 }
 
