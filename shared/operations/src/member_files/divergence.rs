@@ -23,6 +23,8 @@ use crate::nodes::{self, ReachedNode};
 pub struct DivergedFileSummary {
     /// The members in its database or, if the database shows none, those in its WAL.
     pub members: Vec<ListedMember>,
+    /// The members whose removal its database records.
+    pub removed: Vec<MemberId>,
     /// Whether its WAL shows that its cluster never had a second member.
     pub is_alone_in_log: bool,
     pub revision: Option<i64>,
@@ -59,7 +61,9 @@ pub async fn read_file_summary(
     let database_members = Vec::from_iter(database_members.map(to_listed_member));
     let log_members = log.map_or_else(Vec::new, |log| logged_members(&log.history, log.ending));
     let replay = log.and_then(|log| log.replay.as_ref());
+    let removed = identity.iter().flat_map(|it| &it.removed_members);
     Some(DivergedFileSummary {
+        removed: removed.filter_map(|id| id.parse().ok()).collect(),
         is_alone_in_log: log_members.len() == 1,
         members: if database_members.is_empty() {
             log_members

@@ -68,7 +68,11 @@ fn describe_data_cluster_may_lack(state: &TargetState) -> Option<String> {
         let lists_only_itself = matches!(&files.members[..], [only] if only.id == member);
         // `is_alone_in_log` means that the WAL shows a cluster that never had a second member.
         let is_list_reliable = files.is_database_sound || files.is_alone_in_log;
+        // After `--force-new-cluster`, the database can record only some of the removals.
+        let mut removed = files.removed.iter();
+        let has_removed_a_member = removed.any(|id| state.view().member(*id).is_some());
         let has_split_off = (lists_only_itself && is_list_reliable)
+            || has_removed_a_member
             || state.view().responder(&state.target) == Responder::OtherCluster;
         if !has_split_off {
             return None;

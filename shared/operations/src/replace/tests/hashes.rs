@@ -144,6 +144,28 @@ fn the_writes_of_a_wiped_member_that_ran_alone_need_consent() {
 }
 
 #[test]
+fn a_forced_member_that_still_lists_a_peer_needs_consent() {
+    for (removed, needs_consent) in [(3, true), (9, false)] {
+        let mut state = crash_loop_state();
+        state.node.data.identity = Some(WalIdentity {
+            member: id(2),
+            cluster: CLUSTER,
+        });
+        state.file_summary = Some(DivergedFileSummary {
+            members: vec![listed(1), listed(2)],
+            removed: vec![id(removed)],
+            is_database_sound: true,
+            is_restored: true,
+            writes: Some(0),
+            ..DivergedFileSummary::default()
+        });
+        let found = refusals::check(&state, &options());
+        let asks = found.iter().any(|it| it.id == RefusalId::MoreDataThanHere);
+        assert_eq!(asks, needs_consent, "{found:?}");
+    }
+}
+
+#[test]
 fn writes_in_the_log_need_consent_without_a_readable_database() {
     let mut state = crash_loop_state();
     // The running cluster comes from a recovery.
