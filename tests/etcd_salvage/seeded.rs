@@ -112,12 +112,15 @@ fn run(release: &str, recording: &Recording, kind: Kind, seed: u64, score: &mut 
     } else {
         i64::MAX
     };
-    if served != acknowledged.state_at(known_revision) {
+    let expected = acknowledged.state_at(known_revision);
+    if served != expected {
         let without_consent = salvage(Some(release), &inputs, &file.with_extension("2"), &[]);
         assert_eq!(
             without_consent.code,
             Some(3),
-            "{what}: the loss is not reported: {report}"
+            "{what}: the loss is not reported (same keys: {}, files: {:?}): {report}",
+            served.keys().eq(expected.keys()),
+            directory.keep()
         );
     }
     if report["case"] == "complete" {
