@@ -3,9 +3,12 @@
 //! Finds the nodes that a recovery must not join again, because a quorum removed their members. An older or
 //! restored database can still list them.
 
+use std::collections::BTreeSet;
+
 use etcd_files::{BOOTSTRAP_TERM, ChangeKind};
 use model::MemberId;
 
+use super::assess::changes;
 use super::survey::{DatabaseFacts, MemberFacts, Survey};
 
 impl Survey<'_> {
@@ -57,16 +60,54 @@ impl Survey<'_> {
     }
 
     fn databases_show_removal_by_quorum(&self, id: MemberId) -> bool {
-        let lists = |db: &DatabaseFacts, id: MemberId| db.members.iter().any(|it| it.id == id);
-        let databases = self.sound_databases();
-        let mut after_removal = databases.clone().filter(|db| db.removed.contains(&id));
+        let has_forced_out = |member: &MemberFacts<'_>| {
+            changes(member).any(|it| (it.kind, it.member_id) == (ChangeKind::ForcedRemove, id.0))
+        };
+        let unforced = self.members.iter().filter(|it| !has_forced_out(it));
+        let databases = unforced.filter_map(MemberFacts::sound_database);
+        let mut after_removal = databases.filter(|db| db.removed.contains(&id));
         // A database also records removals by `--force-new-cluster`, which leaves only one member. If
-        // several of the earlier members remain, a quorum made the removal.
+        // several of the earlier members remain, a quorum made the removal, or else etcd stored only
+        // some of the forced ones.
         after_removal.any(|later| {
-            databases.clone().any(|earlier| {
+            self.sound_databases().any(|earlier| {
                 let remaining = earlier.members.iter().filter(|it| lists(later, it.id));
                 lists(earlier, id) && remaining.count() > 1
             })
+        }) && !self.majority_lacks_removal(id)
+    }
+
+    /// Whether most voters of a member list that includes `id` have stored no later change of that list.
+    /// A quorum could not have changed it without one of them.
+    fn majority_lacks_removal(&self, id: MemberId) -> bool {
+        let mut before_removal = self.sound_databases().filter(|db| lists(db, id));
+        before_removal.any(|earlier| {
+            let voters = earlier.members.iter().filter(|it| !it.is_learner);
+            let unchanged = voters.clone().filter(|voter| {
+                let mut members = self.members.iter();
+                members.any(|it| it.wal_member_id() == Some(voter.id) && it.still_has_list(earlier))
+            });
+            2 * unchanged.count() > voters.count()
         })
     }
+}
+
+impl MemberFacts<'_> {
+    /// Whether its files end with the member list of `other`. A restored or empty member may have lost a
+    /// later change, so it does not count.
+    fn still_has_list(&self, other: &DatabaseFacts) -> bool {
+        let (Some(log), Some(own)) = (self.log, self.sound_database()) else {
+            return false;
+        };
+        let ids = |db: &DatabaseFacts| BTreeSet::from_iter(db.members.iter().map(|it| it.id));
+        log.ending.has_all_entries()
+            && log.history.began_with_restore() != Some(true)
+            && self.has_writes_outside(None)
+            && ids(own) == ids(other)
+            && changes(self).all(|it| it.position.index <= own.state.applied_index)
+    }
+}
+
+fn lists(database: &DatabaseFacts, id: MemberId) -> bool {
+    database.members.iter().any(|it| it.id == id)
 }

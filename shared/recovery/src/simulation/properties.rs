@@ -8,7 +8,7 @@ use std::fmt;
 
 use etcd_files::ChangeKind;
 
-use super::disk::{Action, Disk, Entry, Write};
+use super::disk::{Action, Disk, Entry, Peer, Write};
 use super::raft::World;
 use super::reading::{Reading, survey};
 use crate::{BaseData, Evidence, Lineage, Loss, Role, Source, choices};
@@ -283,6 +283,44 @@ fn a_node_is_left_out_if_a_log_shows_that_a_quorum_removed_it() {
     }
     assert!(still_listed > 10, "only {still_listed} were still listed");
     assert_none(&failures, still_listed);
+}
+
+/// After a forced start, etcd 3.5.16 can store only one of two removals in the database.
+#[test]
+fn a_partly_stored_forced_start_retires_no_member() {
+    let is_n2_retired = |kind, stored_by: &[usize], is_purged| {
+        let readings = [0, 1, 2].map(|node| {
+            let mut disk = Disk::bootstrap(node, &[0, 1, 2], 1);
+            let entry = |id, action| Entry {
+                term: 2,
+                id,
+                action,
+            };
+            disk.append(entry(1, Action::Write));
+            (disk.term, disk.commit) = (2, disk.end());
+            if stored_by.contains(&node) {
+                disk.append(entry(2, Action::Change(kind, Peer { id: 103, node: 2 })));
+            }
+            if node == 0 {
+                disk.append(entry(3, Action::Write));
+                disk.commit = disk.end();
+            }
+            disk.save_snapshot(disk.commit);
+            if is_purged {
+                disk.purge();
+            }
+            Reading::undamaged(node, disk)
+        });
+        let mut survey = survey(&readings);
+        survey.requested_source = Some(1);
+        // With its log, the forced member alone shows what happened.
+        survey.members[2].database.take_if(|_| !is_purged);
+        survey.evidence().candidates[2].is_retired
+    };
+    for is_purged in [false, true] {
+        assert!(!is_n2_retired(ChangeKind::ForcedRemove, &[0], is_purged));
+        assert!(is_n2_retired(ChangeKind::Remove, &[0, 1], is_purged));
+    }
 }
 
 #[test]

@@ -23,6 +23,16 @@ pub struct Reading {
 }
 
 impl Reading {
+    pub fn undamaged(node: usize, disk: Disk) -> Self {
+        Self {
+            node,
+            presence: Presence::Down,
+            log: Some((history(&disk), Ending::Clean)),
+            disk: Some(disk),
+            is_database_sound: true,
+        }
+    }
+
     pub fn has_whole_log(&self) -> bool {
         self.log.iter().any(|(_, ending)| ending.has_all_entries())
     }
