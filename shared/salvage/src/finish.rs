@@ -225,9 +225,9 @@ impl Salvage {
             false => SalvageCompleteness::Incomplete,
         };
         // A faulty or incomplete replay can end at the wrong revision, so assume one revision for each write.
-        let reached = match case {
-            SalvageCompleteness::Complete => revision,
-            SalvageCompleteness::Incomplete => self.plan.revision + planned.replayed_writes as i64,
+        let reached = match self.plan.is_complete && differing.is_empty() {
+            true => revision,
+            false => self.plan.revision + planned.replayed_writes as i64,
         };
         let (_, omissions) = self.omissions(reached);
         Summary {

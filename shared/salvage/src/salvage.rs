@@ -225,7 +225,8 @@ impl Salvage {
         let backup = self.plan.assumed_backup;
         let backup = backup.map(|position| &self.inputs.databases[position].path);
         Summary {
-            case: match self.plan.is_complete {
+            // An intact tree can link a value with a stale page, of which another copy is the only sign.
+            case: match self.plan.is_complete && self.plan.keys.doubts.is_empty() {
                 true => SalvageCompleteness::Complete,
                 false => SalvageCompleteness::Incomplete,
             },

@@ -11,7 +11,7 @@ use crate::base_keys::Origin;
 use crate::bolt::{BoltWriter, BucketRecords};
 use crate::buckets::{AUTH_BUCKETS, SCHEDULED_COMPACTION};
 use crate::review::ReviewReason;
-use crate::{Options, Replay, Salvage};
+use crate::{Options, Replay, Salvage, SalvageCompleteness};
 
 const PAGE: usize = 4096;
 /// The first leaf holds `large` and `small`, and covers this page and the next three.
@@ -86,7 +86,8 @@ fn salvage(databases: &[&[u8]]) -> Salvaged {
         replay: Replay::Impossible,
         auth_was_off: true,
     };
-    let Salvage { inputs, plan, .. } = Salvage::read(&paths, options, &|_| ()).unwrap();
+    let salvage = Salvage::read(&paths, options, &|_| ()).unwrap();
+    let Salvage { inputs, plan, .. } = &salvage;
     let name = |key| inputs.keys.name(key).escape_ascii().to_string();
     let values = plan.keys.records.iter().map(|base_record| {
         let Origin::Page {
@@ -105,7 +106,7 @@ fn salvage(databases: &[&[u8]]) -> Salvaged {
     Salvaged {
         values: values.collect(),
         doubts: doubts.map(|(key, doubt)| (name(*key), *doubt)).collect(),
-        is_complete: plan.is_complete,
+        is_complete: salvage.summary().case == SalvageCompleteness::Complete,
     }
 }
 
@@ -163,7 +164,11 @@ fn only_a_majority_of_linked_copies_decides() {
     let intact = database(&LARGE);
     let changed = with_page(intact.clone(), LEAF + 1, &[], b'x');
     let result = salvage(&[&changed, &intact, &intact]);
-    assert!(result.values["large"] == LARGE && result.is_complete);
+    // Two members with the same layout could equally have lost the same page.
+    assert!(result.values["large"] == LARGE && !result.is_complete);
+    let [right, wrong] = [b'L', b'x'].map(|byte| database(&[byte; 3500]));
+    let result = salvage(&[&wrong, &right, &with_page_size(&right, 16 << 10)]);
+    assert!(result.values["large"] == [b'L'; 3500] && result.is_complete);
 
     let result = salvage(&[&changed, &intact]);
     assert!(result.doubts["large"] == ReviewReason::Disputed && !result.is_complete);
@@ -175,17 +180,26 @@ fn only_a_majority_of_linked_copies_decides() {
     assert_eq!(result.doubts["large"], ReviewReason::OtherCopy);
 }
 
+#[test]
+fn a_stale_page_that_only_an_unlinked_copy_shows_needs_consent() {
+    let stale = with_page(database(&LARGE), LEAF + 1, &[], b'x');
+    let unlinked = with_page(database(&LARGE), LEAF + 5, &[], 0);
+    let result = salvage(&[&stale, &unlinked]);
+    assert!(result.doubts["large"] == ReviewReason::OtherCopy && !result.is_complete);
+}
+
 /// This stands in for a kernel with larger pages: each node moves to the page with its own number.
+fn with_page_size(database: &[u8], page_bytes: usize) -> Vec<u8> {
+    let padding = vec![0; page_bytes - PAGE];
+    let pages = database.chunks(PAGE);
+    pages.flat_map(|page| [page, &padding].concat()).collect()
+}
+
 #[test]
 fn the_page_size_is_found_without_meta_pages() {
     let usual = database(&[b'L'; 3500]);
     for page_bytes in [16 << 10, 64 << 10] {
-        let padding = vec![0; page_bytes - PAGE];
-        let larger: Vec<_> = usual
-            .chunks(PAGE)
-            .flat_map(|page| [page, &padding].concat())
-            .collect();
-        let result = salvage(&[&larger]);
+        let result = salvage(&[&with_page_size(&usual, page_bytes)]);
         assert!(result.values.len() == 4 && result.is_complete);
     }
 }
