@@ -40,7 +40,7 @@ pub fn run(printer: Printer) -> Result<ExitCode, ShownError> {
     let programs = Programs::built();
     let health = programs.health()?;
     printer.note(&format!(
-        "measuring the {} build; this takes about two minutes",
+        "measuring the {} build; this takes several minutes",
         programs.profile
     ));
     let cluster = EtcdProcesses::start(&EtcdRelease::Sid, 3)?;
