@@ -172,7 +172,7 @@ signatures:
     origin: other
     writers: any
     title: "the clocks of two members differ"
-    cause: "the clock of peer {peer} differs by {drift}"
+    cause: "the clock of peer {peer} differs by {drift}, or its response was delayed"
     meaning: >-
       A peer's clock differs by more than a second. Raft does not depend on clocks, but leases
       and certificates do.

@@ -154,7 +154,9 @@ fn rank_as_explanation(
     let is_tls_irrelevant = ["tls-unknown-ca", "tls-bad-cert"].contains(&id(log_finding))
         && member.process_state() == ProcessState::Exited
         && !log.is_crash_cause(log_finding);
-    if was_stopped || was_still_working || is_slowness_irrelevant || is_tls_irrelevant {
+    // Raft does not depend on clocks, and etcd also logs a delayed probe as clock drift.
+    let is_irrelevant = is_slowness_irrelevant || is_tls_irrelevant || id(log_finding) == "clock";
+    if was_stopped || was_still_working || is_irrelevant {
         rank::SYMPTOM
     } else if waits_for_its_disk(member, log, log_finding) {
         SLOW_DISK_RANK

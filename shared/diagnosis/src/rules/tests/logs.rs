@@ -496,3 +496,13 @@ fn a_member_with_the_listed_id_is_not_blamed_for_a_mismatch() {
             .all(|it| !it.title.contains("has a different cluster id"))
     );
 }
+
+#[test]
+fn logged_clock_drift_does_not_explain_an_unhealthy_member() {
+    let drift = "2026-11-22 07:41:46.012345 W | rafthttp: the clock difference against peer a100000000000001 is too high [1.440953657s > 1s]";
+    let mut observation = cluster(3);
+    crash_loop(member_mut(&mut observation, 2), &[drift; 3]);
+    let finding = &assess(observation).findings[0];
+    assert_eq!(finding.id, "process-restarting");
+    assert!(finding.symptoms.iter().any(|id| *id == "clock-differs"));
+}
