@@ -89,6 +89,24 @@ impl Score {
     }
 }
 
+/// Whether the only difference is one page from the middle of another value, inside the only copy of a
+/// value. Pages have no checksum, so a client could have written exactly these files.
+pub fn is_undetectable(served: &State, expected: &State, inputs: &[PathBuf]) -> bool {
+    let pairs = served.values().zip(expected.values());
+    let [(wrong, right)] = Vec::from_iter(pairs.filter(|(a, b)| a != b))[..] else {
+        return false;
+    };
+    let [a, b] = [wrong, right].map(|value| STANDARD.decode(&**value).unwrap());
+    let changed = Vec::from_iter((0..a.len()).filter(|at| a.get(*at) != b.get(*at)));
+    served.keys().eq(expected.keys())
+        && a.len() == b.len()
+        && a.len() > PAGE_BYTES
+        && matches!(changed[..], [first, .., last] if last - first < PAGE_BYTES)
+        // A page header, a record and padding all contain zeros.
+        && !a.contains(&0)
+        && count_present(&[right], inputs) == 0
+}
+
 /// Leaves out each value whose record is cut off just after it, because that record has no valid checksum.
 fn without_torn<'a>(values: &[&'a str], inputs: &[PathBuf]) -> Vec<&'a str> {
     let mut whole = values.to_vec();

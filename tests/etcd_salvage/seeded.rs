@@ -11,7 +11,7 @@ use crate::command::{salvage, served, start_restored};
 use crate::damage::Damage::{self, *};
 use crate::etcd::number;
 use crate::recording::Recording;
-use crate::score::Score;
+use crate::score::{Score, is_undetectable};
 use Target::*;
 
 /// The seeds that share one recorded history.
@@ -113,7 +113,7 @@ fn run(release: &str, recording: &Recording, kind: Kind, seed: u64, score: &mut 
         i64::MAX
     };
     let expected = acknowledged.state_at(known_revision);
-    if served != expected {
+    if served != expected && !is_undetectable(&served, &expected, &inputs) {
         let without_consent = salvage(Some(release), &inputs, &file.with_extension("2"), &[]);
         assert_eq!(
             without_consent.code,
