@@ -47,6 +47,7 @@ struct SubtreeEvidence {
     last_put_index: u64,
     /// Unlike a deletion, a put repeats its revision in its value, so a flipped bit in it is detected.
     highest_put_revision: i64,
+    highest_logged_revision: i64,
     highest_revision: i64,
     /// The highest revision that is missing inside a leaf.
     highest_skipped: i64,
@@ -59,6 +60,9 @@ impl SubtreeEvidence {
             logged_puts: self.logged_puts + other.logged_puts,
             last_put_index: self.last_put_index.max(other.last_put_index),
             highest_put_revision: self.highest_put_revision.max(other.highest_put_revision),
+            highest_logged_revision: self
+                .highest_logged_revision
+                .max(other.highest_logged_revision),
             highest_revision: self.highest_revision.max(other.highest_revision),
             highest_skipped: self.highest_skipped.max(other.highest_skipped),
         }
@@ -307,6 +311,9 @@ impl RootVerifier<'_> {
             evidence.logged_puts += usize::from(put_index > 0);
             evidence.last_put_index = evidence.last_put_index.max(put_index);
             evidence.highest_revision = main;
+            if put_index > 0 {
+                evidence.highest_logged_revision = main;
+            }
             if !record.revision.is_tombstone {
                 evidence.highest_put_revision = main;
                 // A skipped revision, or the empty record of `--bump-revision`, shows a compaction.
@@ -378,13 +385,16 @@ impl RootVerifier<'_> {
     }
 
     /// Whether `list` belongs to the commit of the tree with this `evidence`. It does if its consistent index
-    /// covers the tree's last logged put, and no later put that this file holds.
+    /// covers the tree's last put, and no later put that this file holds.
     fn is_same_commit(&self, list: &BucketList, evidence: SubtreeEvidence) -> bool {
         if self.is_sound && list.trust == Trust::CurrentMeta {
             return true;
         }
         let later = evidence.last_put_index + 1..=list.consistent_index;
-        (evidence.logged_puts > 0 || !self.has_meta)
+        // If the WAL ends before the tree's last put, a list from any commit after that end would fit.
+        let is_last_put_logged = evidence.logged_puts > 0
+            && evidence.highest_logged_revision == evidence.highest_put_revision;
+        (is_last_put_logged || !self.has_meta)
             && evidence.last_put_index <= list.consistent_index
             && !self.put_indexes.iter().any(|index| later.contains(index))
     }
