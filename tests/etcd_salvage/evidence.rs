@@ -33,7 +33,9 @@ fn a_purged_log_and_old_backups() {
         let recorded = operator.cut(false);
         property::check("purged log", &recorded);
         a_changed_child_count_is_noticed_and_repaired(&recorded);
-        an_inner_branch_is_not_taken_for_the_root(&recorded);
+        for newer in [Newer::Branch, Newer::List] {
+            an_inner_branch_is_not_taken_for_the_root(&recorded, newer);
+        }
         imitated_leaves_change_nothing(&recorded);
         an_imitated_record_goes_to_a_private_file(&recorded);
         an_old_database_needs_etcd(&recorded, old);
@@ -51,8 +53,15 @@ fn a_changed_child_count_is_noticed_and_repaired(recorded: &Recorded) {
     assert!(served(&start_restored(recorded.release, &case.file())) == recorded.expected);
 }
 
-/// An outdated list of buckets can name a page that bbolt has since reused for the last inner branch.
-fn an_inner_branch_is_not_taken_for_the_root(recorded: &Recorded) {
+/// The page that is from after the end of the log.
+#[derive(Clone, Copy, PartialEq)]
+enum Newer {
+    Branch,
+    List,
+}
+
+/// A list of buckets can name a page that holds the last inner branch of another commit.
+fn an_inner_branch_is_not_taken_for_the_root(recorded: &Recorded, newer: Newer) {
     let sound = recorded.database(0);
     let branches = sound.bucket("key").branches;
     let inner = *branches.last().unwrap() as u64;
@@ -65,16 +74,22 @@ fn an_inner_branch_is_not_taken_for_the_root(recorded: &Recorded) {
                 bytes[value][..8].copy_from_slice(&inner.to_le_bytes());
             }
         }
+        for [name, value] in sound.bucket("meta").pairs {
+            if newer == Newer::List && sound.0[name] == *b"consistent_index" {
+                bytes[value.end - 3] += 1;
+            }
+        }
     });
-    // The log loses the last stored put, so it cannot show that the list is older than the branch.
-    let last = sound.records().into_iter().rfind(|it| !it.is_deletion);
-    let value = &sound.0[last.unwrap().value_at];
-    let segment = segments(&case.inputs[0]).pop().unwrap();
-    let mut log = fs::read(&segment).unwrap();
-    let used = &mut log[..log_bytes(&case.inputs[0]) as usize];
-    let at = used.windows(value.len()).rposition(|it| it == value);
-    used[at.unwrap()..].fill(0);
-    fs::write(segment, log).unwrap();
+    if newer == Newer::Branch {
+        let last = sound.records().into_iter().rfind(|it| !it.is_deletion);
+        let value = &sound.0[last.unwrap().value_at];
+        let segment = segments(&case.inputs[0]).pop().unwrap();
+        let mut log = fs::read(&segment).unwrap();
+        let used = &mut log[..log_bytes(&case.inputs[0]) as usize];
+        let at = used.windows(value.len()).rposition(|it| it == value);
+        used[at.unwrap()..].fill(0);
+        fs::write(segment, log).unwrap();
+    }
     case.run(&[ACCEPT]);
     assert!(Bolt(&case.result()).state().contains_key(OLDEST));
 }

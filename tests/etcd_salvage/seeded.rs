@@ -68,7 +68,7 @@ fn run(release: &str, recording: &Recording, kind: Kind, seed: u64, score: &mut 
         true => &recording.compacting,
         false => &recording.quiet,
     };
-    let directory = tempfile::tempdir().unwrap();
+    let mut directory = tempfile::tempdir().unwrap();
     let mut random = Rng::with_seed(seed);
     let mut inputs = Vec::new();
     for (position, member) in cut.members[..members].iter().enumerate() {
@@ -103,7 +103,16 @@ fn run(release: &str, recording: &Recording, kind: Kind, seed: u64, score: &mut 
             .as_str()
             .map_or_else(String::new, |path| std::fs::read_to_string(path).unwrap())
     });
+    let avoidable_before = score.avoidable;
     score.add(&served, acknowledged, revision, &inputs, lists);
+    // This run alone exceeds every limit, and its seed does not give the same files again.
+    if score.avoidable - avoidable_before > FULL_RUNS {
+        directory.disable_cleanup(true);
+        println!(
+            "{what}: the files are kept in {}",
+            directory.path().display()
+        );
+    }
     let later = (acknowledged.revision() - revision).max(0);
     assert!(missing <= later, "{what}: {report}");
     // A write that was lost with the end of the log may leave no trace, so only the revision shows it.

@@ -75,6 +75,8 @@ pub(crate) struct RootVerifier<'a> {
     pub lists: &'a [BucketList],
     /// For each record, the index of the first WAL entry that puts its value, or 0 if none does.
     pub put_indexes: &'a [u64],
+    /// The highest index in any WAL.
+    pub last_log_index: Option<u64>,
     /// The revisions at which the WALs request a compaction.
     pub compactions: &'a [i64],
     pub key_count: usize,
@@ -391,10 +393,11 @@ impl RootVerifier<'_> {
             return true;
         }
         let later = evidence.last_put_index + 1..=list.consistent_index;
-        // If the WAL ends before the tree's last put, a list from any commit after that end would fit.
-        let is_last_put_logged = evidence.logged_puts > 0
-            && evidence.highest_logged_revision == evidence.highest_put_revision;
-        (is_last_put_logged || !self.has_meta)
+        // Commits after the end of the WAL cannot be told apart, so it must reach both the tree and the list.
+        let log_reaches_both = evidence.logged_puts > 0
+            && evidence.highest_logged_revision == evidence.highest_put_revision
+            && Some(list.consistent_index) <= self.last_log_index;
+        (log_reaches_both || !self.has_meta)
             && evidence.last_put_index <= list.consistent_index
             && !self.put_indexes.iter().any(|index| later.contains(index))
     }
