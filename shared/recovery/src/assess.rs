@@ -341,6 +341,8 @@ fn candidate(member: &MemberFacts<'_>, lineage: Lineage, membership: &Membership
         history: lineage,
         database: member.sound_database().map(|database| database.state),
         is_database_verified: lineage == Lineage::Same && member.wal_reaches_database(),
+        has_unknown_end: member.may_have_unread_writes()
+            && !member.log.is_some_and(|log| log.ending.has_all_entries()),
         live: member.live,
         estimated_revision: member.estimated_revision(),
         problems: member.problems.clone(),

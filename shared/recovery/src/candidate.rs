@@ -64,6 +64,9 @@ pub struct Candidate {
     /// compared only if `history` is `Different`, so otherwise a write that both hold can count too.
     #[serde(skip)]
     pub(super) has_own_writes: bool,
+    /// Whether both the database and the end of the WAL are damaged, so that the last write is unknown.
+    #[serde(skip)]
+    pub(super) has_unknown_end: bool,
     /// Whether every write in the WAL is also in the WAL of the `--source` member.
     #[serde(skip)]
     pub(super) is_log_in_source: bool,

@@ -70,20 +70,33 @@ pub fn choices(evidence_by_source: &[Evidence], command: impl Fn(&str) -> String
         )
     });
     let choice = |outcome: Outcome<'_>| {
-        let (member, evidence) = (outcome.member, outcome.evidence);
-        let members = evidence.candidates.iter();
-        let others = members.filter(|it| outcome.ahead.contains(&it.name));
-        let others: Vec<_> = others.map(Candidate::label).collect();
+        let member = outcome.member;
         let label = format!("Put the data of {} on every member.", member.label());
-        Choice::new(label, [command(&member.name).into()]).with_loss(match others.is_empty() {
-            // `--force-new-cluster` drops the entries above the stored commit index, which can include
-            // acknowledged writes. Such a write is gone if every member that held it was started that way.
-            true if evidence.was_forced => "no write that another choice would keep, but --force-new-cluster may already have discarded the last writes before it".to_owned(),
-            true => "no write that another choice would keep".to_owned(),
-            false => format!("any writes that are only on {}", others.join(", ")),
-        })
+        Choice::new(label, [command(&member.name).into()]).with_loss(outcome.loss())
     };
     chosen.into_iter().map(choice).collect()
+}
+
+impl Outcome<'_> {
+    /// Completes the sentence "This loses ...".
+    fn loss(&self) -> String {
+        let is_ahead = |member: &Candidate| self.ahead.contains(&member.name);
+        let members = self.evidence.candidates.iter();
+        let ahead = members.filter(|it| is_ahead(it)).map(Candidate::label);
+        let ahead = Vec::from_iter(ahead).join(", ");
+        // The source can be one of these, because its database may be ahead of what is left of its log.
+        let is_unread = |member: &Candidate| member.has_unknown_end && !is_ahead(member);
+        let unread = self.evidence.names_where(is_unread).join(", ");
+        match (ahead.as_str(), unread.as_str()) {
+            // `--force-new-cluster` drops the entries above the stored commit index, which can include
+            // acknowledged writes. Such a write is gone if every member that held it was started that way.
+            ("", "") if self.evidence.was_forced => "no write that another choice would keep, but --force-new-cluster may already have discarded the last writes before it".to_owned(),
+            ("", "") => "no write that another choice would keep".to_owned(),
+            (_, "") => format!("any writes that are only on {ahead}"),
+            ("", _) => format!("any writes that are only in the damaged files of {unread}"),
+            _ => format!("any writes that are only on {ahead}, or in the damaged files of {unread}"),
+        }
+    }
 }
 
 impl Candidate {

@@ -140,7 +140,15 @@ impl Evidence {
                 replayable_indexes.contains(&applied)
                     && self.log_agrees_with(log, candidate, applied)
             };
-            (owner == member || is_related) && applied_index(owner).is_some_and(log_continues)
+            // A restored WAL begins at index 1, so it would also continue a newly created database. That
+            // would drop every key of the restored snapshot.
+            let may_be_new = candidate.database.is_some_and(|it| {
+                it.revision <= model::EMPTY_REVISION
+                    && (it.applied_index == 0 || !is_verified(owner))
+            });
+            (owner == member || is_related)
+                && (log.has_full_history || !may_be_new)
+                && applied_index(owner).is_some_and(log_continues)
         };
         let best_owner = (0..self.candidates.len())
             .filter(is_usable)

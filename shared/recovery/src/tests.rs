@@ -71,6 +71,18 @@ fn blocker(evidence: &Evidence) -> Option<RefusalId> {
 }
 
 #[test]
+fn a_restored_log_is_not_replayed_on_a_new_database() {
+    let mut restored = member(2, 30, Some(0));
+    restored.log.as_mut().unwrap().replayable_from = Some(0);
+    (restored.is_intact, restored.has_sound_files) = (false, false);
+    let alone = cluster([restored.clone()]);
+    assert_eq!(alone.replay_source(0), None);
+    assert!(blocker(&alone).is_some() && loss(&alone) != Loss::None);
+    let with_peer = cluster([restored, member(2, 25, Some(20))]);
+    assert_eq!(with_peer.source(), replay(0, 1));
+}
+
+#[test]
 fn a_higher_term_wins_over_a_longer_log() {
     let mut evidence = cluster([member(2, 88, Some(28)), member(3, 46, None), unreachable()]);
     assert_eq!(evidence.source(), replay(1, 0));

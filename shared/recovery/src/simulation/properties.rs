@@ -19,6 +19,8 @@ const REMOVED_VOTER_SEED: u64 = 96_336;
 const DAMAGED_LOG_SEED: u64 = 4300;
 /// In these, the source's log is damaged, or two logs share entries after a different past.
 const CHOICE_SEEDS: [u64; 7] = [4998, 33_012, 42_141, 46_402, 70_582, 74_359, 97_570];
+/// In these, a write is only in the damaged database of a member that was restored, or whose log has lost its end.
+const DAMAGED_DATABASE_SEEDS: [u64; 6] = [23_765, 52_816, 68_035, 71_790, 83_465, 87_088];
 
 struct Incident {
     seed: u64,
@@ -31,6 +33,7 @@ fn incidents(mistake_count: std::ops::RangeInclusive<u8>) -> impl Iterator<Item 
     (0..seeds)
         .chain([REMOVED_VOTER_SEED, DAMAGED_LOG_SEED])
         .chain(CHOICE_SEEDS)
+        .chain(DAMAGED_DATABASE_SEEDS)
         .map(move |seed| {
             let mut world = World::new(seed);
             let steps = world.rng.usize(20..150);
