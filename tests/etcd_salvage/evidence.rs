@@ -34,7 +34,8 @@ fn a_purged_log_and_old_backups() {
         property::check("purged log", &recorded);
         a_changed_child_count_is_noticed_and_repaired(&recorded);
         for newer in [Newer::Branch, Newer::List] {
-            an_inner_branch_is_not_taken_for_the_root(&recorded, newer);
+            an_inner_branch_is_not_taken_for_the_root(&recorded, newer, |_| ());
+            an_inner_branch_is_not_taken_for_the_root(&recorded, newer, lose_metas);
         }
         imitated_leaves_change_nothing(&recorded);
         an_imitated_record_goes_to_a_private_file(&recorded);
@@ -61,7 +62,11 @@ enum Newer {
 }
 
 /// A list of buckets can name a page that holds the last inner branch of another commit.
-fn an_inner_branch_is_not_taken_for_the_root(recorded: &Recorded, newer: Newer) {
+fn an_inner_branch_is_not_taken_for_the_root(
+    recorded: &Recorded,
+    newer: Newer,
+    more_damage: fn(&mut [u8]),
+) {
     let sound = recorded.database(0);
     let branches = sound.bucket("key").branches;
     let inner = *branches.last().unwrap() as u64;
@@ -79,6 +84,7 @@ fn an_inner_branch_is_not_taken_for_the_root(recorded: &Recorded, newer: Newer) 
                 bytes[value.end - 3] += 1;
             }
         }
+        more_damage(bytes);
     });
     if newer == Newer::Branch {
         let last = sound.records().into_iter().rfind(|it| !it.is_deletion);
@@ -90,7 +96,7 @@ fn an_inner_branch_is_not_taken_for_the_root(recorded: &Recorded, newer: Newer) 
         used[at.unwrap()..].fill(0);
         fs::write(segment, log).unwrap();
     }
-    case.run(&[ACCEPT]);
+    case.run(&[ACCEPT, "--auth-was-off"]);
     assert!(Bolt(&case.result()).state().contains_key(OLDEST));
 }
 

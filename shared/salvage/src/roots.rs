@@ -397,7 +397,7 @@ impl RootVerifier<'_> {
         let log_reaches_both = evidence.logged_puts > 0
             && evidence.highest_logged_revision == evidence.highest_put_revision
             && Some(list.consistent_index) <= self.last_log_index;
-        (log_reaches_both || !self.has_meta)
+        log_reaches_both
             && evidence.last_put_index <= list.consistent_index
             && !self.put_indexes.iter().any(|index| later.contains(index))
     }
