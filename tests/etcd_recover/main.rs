@@ -28,6 +28,7 @@ const SCENARIOS: &[(&str, fn())] = &[
     ("restored-flags", restores::with_other_flags),
     ("restored-kept", restores::data_that_is_not_discarded),
     ("restored-rejoined", restores::rejoined_and_stopped_early),
+    ("restored-emptied", restores::beside_a_wiped_member),
     ("kubeadm-stopped", platforms::kubeadm_with_moved_manifests),
     ("kubeadm-restored", restores::kubeadm),
     ("salvage-failures", salvage::every_failure),

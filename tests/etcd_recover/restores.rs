@@ -232,6 +232,30 @@ pub fn rejoined_and_stopped_early() {
     units.assert_healthy(&keys);
 }
 
+/// The restored logs begin at index 1, so they seem to continue the empty database of a wiped member.
+pub fn beside_a_wiped_member() {
+    let units = Units::up("restored-emptied");
+    let (lab, user) = (&units.lab, &units.user);
+    units.put(0, "a");
+    (0..3).for_each(|node| units.back_up(node));
+    units.restore(&[0, 1, 2], |node| units.cluster_flags(node, "etcd-cluster"));
+    units.put(0, "b");
+    let member = format!("{}/member", lab.style(0).data_dir());
+    for node in 0..3 {
+        let script = format!("systemctl stop etcd; mv {member}/snap/db /var/lib/moved.db");
+        lab.shell(node, &script).unwrap();
+    }
+    let wipe =
+        format!("rm -r {member}; timeout 5 systemctl start etcd || true; systemctl stop etcd");
+    lab.shell(2, &wipe).unwrap();
+    user.expect(&["recover", "--yes"], 3, "newer-data-exists");
+
+    lab.shell(0, &format!("mv /var/lib/moved.db {member}/snap/db"))
+        .unwrap();
+    user.expect(&["recover", "--yes"], 0, "the database of n1");
+    units.assert_healthy(&["a", "b"]);
+}
+
 pub fn with_other_flags() {
     let units = Units::up("restored-flags");
     let user = &units.user;

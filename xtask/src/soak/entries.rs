@@ -180,7 +180,7 @@ pub const ENTRIES: &[Entry] = &[
         cargo: RECOVER,
         env: &[(
             "ETCD_RECOVER_SCENARIOS",
-            "nospace,three-of-five,learner,single,auth,lost,missing-segment,foreign-snapshot,moved-member,restored-flags,restored-kept,restored-rejoined,full-disk,ssh,rehearsal,systemd",
+            "nospace,three-of-five,learner,single,auth,lost,missing-segment,foreign-snapshot,moved-member,restored-flags,restored-kept,restored-rejoined,restored-emptied,full-disk,ssh,rehearsal,systemd",
         )],
     },
     Entry {
