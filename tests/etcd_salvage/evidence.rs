@@ -14,7 +14,7 @@ use crate::damage::used_bytes;
 use crate::etcd::db_of;
 use crate::http::post;
 use crate::operated::{LARGE, OLDEST, Operator, Recorded, assert_refused, lose_metas, releases};
-use crate::recording::{PAGE_BYTES, log_bytes, segments};
+use crate::recording::PAGE_BYTES;
 use crate::{process, property};
 
 const ACCEPT: &str = "--accept-data-loss";
@@ -33,10 +33,7 @@ fn a_purged_log_and_old_backups() {
         let recorded = operator.cut(false);
         property::check("purged log", &recorded);
         a_changed_child_count_is_noticed_and_repaired(&recorded);
-        for newer in [Newer::Branch, Newer::List] {
-            an_inner_branch_is_not_taken_for_the_root(&recorded, newer, |_| ());
-            an_inner_branch_is_not_taken_for_the_root(&recorded, newer, lose_metas);
-        }
+        an_inner_branch_is_not_taken_for_the_root(&recorded);
         imitated_leaves_change_nothing(&recorded);
         an_imitated_record_goes_to_a_private_file(&recorded);
         an_old_database_needs_etcd(&recorded, old);
@@ -54,50 +51,34 @@ fn a_changed_child_count_is_noticed_and_repaired(recorded: &Recorded) {
     assert!(served(&start_restored(recorded.release, &case.file())) == recorded.expected);
 }
 
-/// The page that is from after the end of the log.
-#[derive(Clone, Copy, PartialEq)]
-enum Newer {
-    Branch,
-    List,
-}
-
 /// A list of buckets can name a page that holds the last inner branch of another commit.
-fn an_inner_branch_is_not_taken_for_the_root(
-    recorded: &Recorded,
-    newer: Newer,
-    more_damage: fn(&mut [u8]),
-) {
+fn an_inner_branch_is_not_taken_for_the_root(recorded: &Recorded) {
     let sound = recorded.database(0);
     let branches = sound.bucket("key").branches;
     let inner = *branches.last().unwrap() as u64;
-    let case = recorded.damaged(|bytes| {
-        for page in sound.free_pages().into_iter().chain([branches[0]]) {
-            write_page(bytes, page, &[]);
-        }
-        for [name, value] in sound.root().pairs {
-            if matches!(&sound.0[name], b"key" | b"lease") {
-                bytes[value][..8].copy_from_slice(&inner.to_le_bytes());
+    let misdirected = |buckets: &[&str], more_damage: fn(&mut [u8])| {
+        let case = recorded.damaged(|bytes| {
+            for page in sound.free_pages().into_iter().chain([branches[0]]) {
+                write_page(bytes, page, &[]);
             }
-        }
-        for [name, value] in sound.bucket("meta").pairs {
-            if newer == Newer::List && sound.0[name] == *b"consistent_index" {
-                bytes[value.end - 3] += 1;
+            for [name, value] in sound.root().pairs {
+                if buckets
+                    .iter()
+                    .any(|it| *it.as_bytes() == sound.0[name.clone()])
+                {
+                    bytes[value][..8].copy_from_slice(&inner.to_le_bytes());
+                }
             }
-        }
-        more_damage(bytes);
-    });
-    if newer == Newer::Branch {
-        let last = sound.records().into_iter().rfind(|it| !it.is_deletion);
-        let value = &sound.0[last.unwrap().value_at];
-        let segment = segments(&case.inputs[0]).pop().unwrap();
-        let mut log = fs::read(&segment).unwrap();
-        let used = &mut log[..log_bytes(&case.inputs[0]) as usize];
-        let at = used.windows(value.len()).rposition(|it| it == value);
-        used[at.unwrap()..].fill(0);
-        fs::write(segment, log).unwrap();
-    }
-    case.run(&[ACCEPT, "--auth-was-off"]);
-    assert!(Bolt(&case.result()).state().contains_key(OLDEST));
+            more_damage(bytes);
+        });
+        assert_refused(&case.run(&["--auth-was-off"]), "No complete tree");
+        case.run(&[ACCEPT, "--auth-was-off"]);
+        assert!(Bolt(&case.result()).state().contains_key(OLDEST));
+    };
+    misdirected(&["key", "lease"], |_| ());
+    misdirected(&["key", "lease"], lose_metas);
+    // This file passes the check of `db`.
+    misdirected(&["key"], |_| ());
 }
 
 fn imitated_leaves_change_nothing(recorded: &Recorded) {

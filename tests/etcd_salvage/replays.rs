@@ -13,7 +13,7 @@ use crate::command::{salvage, served};
 use crate::etcd::{Etcd, binaries, db_of};
 use crate::http::{b64, post};
 use crate::operated::{ROOT, assert_refused, lose_metas, releases};
-use crate::recording::{Cluster, copy_member};
+use crate::recording::{Cluster, PAGE_BYTES, copy_member};
 
 /// Copies the files of a running member. Saving the backup `NAME.db` commits its database first.
 fn copy(cluster: &Cluster, name: &str) -> PathBuf {
@@ -64,6 +64,41 @@ fn a_transaction_that_reads_an_earlier_revision_has_its_original_outcome() {
             assert_eq!(ran.code, Some(0), "{}{}", ran.stdout, ran.stderr);
             assert_eq!(Bolt(&result).state(), served(etcd));
         }
+    }
+}
+
+/// Their leaves precede the root, as those of a lost branch would.
+#[test]
+fn the_oldest_keys_stay_deleted_or_need_consent() {
+    for release in releases() {
+        let directory = tempfile::tempdir().unwrap();
+        let cluster = Cluster::start(release, 1, directory.path());
+        let etcd = &cluster.members[0];
+        for prefix in ["old", "kept"] {
+            (0..200).for_each(|n| etcd.put(&format!("{prefix}{n}"), &[b'v'; 900]));
+        }
+        etcd.etcdctl(&["del", "--prefix", "old"]);
+        etcd.put("last", b"value");
+        etcd.compact(etcd.revision());
+        let data = copy(&cluster, "data");
+        let (ran, result) = run(release, &[&data], &[]);
+        assert_eq!(ran.code, Some(0), "{}{}", ran.stdout, ran.stderr);
+        assert_eq!(Bolt(&result).state(), served(etcd));
+
+        let mut bytes = fs::read(db_of(&data)).unwrap();
+        for page in Bolt(&bytes).free_pages() {
+            // A deletion's key is its revision, followed by `t`. etcd can reuse these pages at any time.
+            let page = &mut bytes[page * PAGE_BYTES..][..PAGE_BYTES];
+            if page
+                .windows(18)
+                .any(|key| key[8..12] == *b"_\0\0\0" && key[17] == b't')
+            {
+                page.fill(0);
+            }
+        }
+        fs::write(db_of(&data), bytes).unwrap();
+        assert_eq!(Bolt(&run(release, &[&data], &[]).1).state(), served(etcd));
+        assert_refused(&run(release, &[&db_of(&data)], &[]).0, "No complete tree");
     }
 }
 

@@ -105,7 +105,6 @@ impl Database {
             pages: &self.pages,
             lists: &self.bucket_lists,
             put_indexes: &put_indexes,
-            last_log_index: evidence.logs.iter().map(Log::last_index).max(),
             compactions: &evidence.compactions,
             key_count: keys.count(),
             is_sound: self.is_sound,

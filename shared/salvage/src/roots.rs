@@ -47,7 +47,6 @@ struct SubtreeEvidence {
     last_put_index: u64,
     /// Unlike a deletion, a put repeats its revision in its value, so a flipped bit in it is detected.
     highest_put_revision: i64,
-    highest_logged_revision: i64,
     highest_revision: i64,
     /// The highest revision that is missing inside a leaf.
     highest_skipped: i64,
@@ -60,9 +59,6 @@ impl SubtreeEvidence {
             logged_puts: self.logged_puts + other.logged_puts,
             last_put_index: self.last_put_index.max(other.last_put_index),
             highest_put_revision: self.highest_put_revision.max(other.highest_put_revision),
-            highest_logged_revision: self
-                .highest_logged_revision
-                .max(other.highest_logged_revision),
             highest_revision: self.highest_revision.max(other.highest_revision),
             highest_skipped: self.highest_skipped.max(other.highest_skipped),
         }
@@ -75,8 +71,6 @@ pub(crate) struct RootVerifier<'a> {
     pub lists: &'a [BucketList],
     /// For each record, the index of the first WAL entry that puts its value, or 0 if none does.
     pub put_indexes: &'a [u64],
-    /// The highest index in any WAL.
-    pub last_log_index: Option<u64>,
     /// The revisions at which the WALs request a compaction.
     pub compactions: &'a [i64],
     pub key_count: usize,
@@ -115,7 +109,7 @@ impl RootVerifier<'_> {
         let trees = roots.iter().map(|&(page, evidence)| {
             let mut tree = Tree::walk(self.pages, page, compaction);
             if !inner_pages.contains(&page) {
-                tree.root_start = self.first_revision_if_root(&tree, evidence, &live_puts);
+                tree.root_start = self.first_revision_if_root(&tree, &live_puts);
             }
             self.extend_coverage(&mut tree, stored_compaction);
             let tree = tree.repair_from_other_versions(self.pages, compaction, is_confirmed);
@@ -313,9 +307,6 @@ impl RootVerifier<'_> {
             evidence.logged_puts += usize::from(put_index > 0);
             evidence.last_put_index = evidence.last_put_index.max(put_index);
             evidence.highest_revision = main;
-            if put_index > 0 {
-                evidence.highest_logged_revision = main;
-            }
             if !record.revision.is_tombstone {
                 evidence.highest_put_revision = main;
                 // A skipped revision, or the empty record of `--bump-revision`, shows a compaction.
@@ -356,24 +347,16 @@ impl RootVerifier<'_> {
 
     /// Returns the first revision of `tree`, or `None` if its top page may be an inner page. An outdated list
     /// can name an inner page, so a list is no proof. `live_puts` has each leaf's oldest put that is not
-    /// known to be replaced or deleted. The top page counts as a root in any of these cases:
+    /// known to be replaced or deleted. The top page counts as a root in either of these cases:
     /// - A list names it, and it is a branch with too few `live_puts` before it to have a left sibling.
-    /// - A list of the same commit names it, and everything below it is readable.
     /// - No live put comes before it, and no branch starts earlier.
-    fn first_revision_if_root(
-        &self,
-        tree: &Tree,
-        evidence: SubtreeEvidence,
-        live_puts: &[Revision],
-    ) -> Option<Revision> {
+    fn first_revision_if_root(&self, tree: &Tree, live_puts: &[Revision]) -> Option<Revision> {
         let node = self.pages.nodes.get(&tree.top_page)?;
         let (first_revision, _) = self.pages.revision_range(node)?;
         let earlier_leaves = live_puts.partition_point(|revision| *revision < first_revision);
         let is_leftmost_branch = node.is_branch() && earlier_leaves < MIN_SIBLING_LEAVES;
-        let lists = self.lists_with_root(tree.top_page);
-        let is_listed_as_root = lists.take(MAX_ROOTS).any(|list| {
-            is_leftmost_branch || (!tree.has_gap && self.is_same_commit(list, evidence))
-        });
+        let is_listed_as_root =
+            is_leftmost_branch && self.lists_with_root(tree.top_page).count() > 0;
         let no_branch_starts_earlier = || {
             let branches = self.pages.nodes.values().filter(|node| node.is_branch());
             let mut ranges = branches.map(|branch| self.pages.revision_range(branch));
@@ -384,22 +367,6 @@ impl RootVerifier<'_> {
         let is_start_readable = first_record.is_none_or(|record| !record.follows_gap);
         let is_root = is_listed_as_root || (earlier_leaves == 0 && no_branch_starts_earlier());
         (is_start_readable && is_root).then_some(first_revision)
-    }
-
-    /// Whether `list` belongs to the commit of the tree with this `evidence`. It does if its consistent index
-    /// covers the tree's last put, and no later put that this file holds.
-    fn is_same_commit(&self, list: &BucketList, evidence: SubtreeEvidence) -> bool {
-        if self.is_sound && list.trust == Trust::CurrentMeta {
-            return true;
-        }
-        let later = evidence.last_put_index + 1..=list.consistent_index;
-        // Commits after the end of the WAL cannot be told apart, so it must reach both the tree and the list.
-        let log_reaches_both = evidence.logged_puts > 0
-            && evidence.highest_logged_revision == evidence.highest_put_revision
-            && Some(list.consistent_index) <= self.last_log_index;
-        log_reaches_both
-            && evidence.last_put_index <= list.consistent_index
-            && !self.put_indexes.iter().any(|index| later.contains(index))
     }
 
     /// For each leaf, its oldest put that no page shows to be replaced or deleted. Sorted.
