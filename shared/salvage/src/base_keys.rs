@@ -53,10 +53,10 @@ pub(crate) struct BaseKeys {
 }
 
 impl BaseKeys {
-    /// Whether no key is in doubt, except for having an unlinked copy with another value (`OtherCopy`).
+    /// Whether no key is in doubt, except for a value that may be garbled although its tree is intact.
     pub fn is_confirmed(&self) -> bool {
         let mut doubts = self.doubts.values();
-        doubts.all(|doubt| *doubt == ReviewReason::OtherCopy)
+        doubts.all(|doubt| matches!(doubt, ReviewReason::OtherCopy | ReviewReason::ForeignPage))
     }
 }
 
@@ -278,7 +278,9 @@ fn reason_to_review(found: FoundRecord<'_>, inputs: &BaseKeyInputs<'_>) -> Optio
         Dispute::Value | Dispute::Key => Some(ReviewReason::Disputed),
         _ if is_value_unconfirmed || may_be_deleted => Some(ReviewReason::Unlinked),
         Dispute::UnlikelyValue => Some(ReviewReason::OtherCopy),
-        Dispute::None => None,
+        Dispute::None => found
+            .has_unconfirmed_flaw
+            .then_some(ReviewReason::ForeignPage),
     }
 }
 

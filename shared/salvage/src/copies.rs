@@ -66,6 +66,8 @@ pub(crate) struct FoundRecord<'a> {
     pub is_damaged: bool,
     /// Whether this value comes from an unconfirmed copy, because the copy in the verified tree is damaged.
     pub replaces_damaged_copy: bool,
+    /// Whether the value has a [`Flaw`], and neither the WAL nor a copy at another offset confirms it.
+    pub has_unconfirmed_flaw: bool,
     pub dispute: Dispute,
     /// The best intact copy with another value, if `record` is damaged or disputed.
     pub alternative: Option<&'a Record>,
@@ -311,6 +313,9 @@ fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
         replaces_damaged_copy: best_located.is_in_tree_or_backup()
             && !best.is_in_tree_or_backup()
             && !best.is_logged,
+        has_unconfirmed_flaw: best.record.flaw > Flaw::None
+            && !best.is_logged
+            && !best.has_several_offsets,
         dispute,
         alternative: alternative.map(|variant| variant.record),
         compaction_sign: CompactionSign::None,

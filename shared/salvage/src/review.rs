@@ -29,8 +29,8 @@ const REVIEWED_FIRST: [&str; 7] = [
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ReviewReason {
-    /// Every reason except this one makes the salvage count as incomplete.
     OtherCopy,
+    ForeignPage,
     Unlinked,
     Disputed,
     Damaged,
@@ -47,6 +47,9 @@ impl ReviewReason {
     fn reason(self) -> &'static str {
         match self {
             Self::OtherCopy => "has a less credible copy with another value, and may be garbled",
+            Self::ForeignPage => {
+                "holds what looks like a page of other records, and may be garbled"
+            }
             Self::Unlinked => {
                 "comes from an unlinked page or an old backup, and may be outdated, deleted or forged"
             }

@@ -132,13 +132,16 @@ fn an_imitated_record_does_not_change_a_complete_tree() {
 }
 
 #[test]
-fn a_value_with_a_page_of_another_leaf_is_not_served() {
+fn a_value_with_a_page_of_another_leaf_is_listed_or_withheld() {
     for (content, filler) in [
         (b"the end of a leaf".to_vec(), 0),
         (element(7, "old"), b'x'),
     ] {
         let damaged = with_page(database(&LARGE), LEAF + 1, &content, filler);
-        // Such content is a sign of damage only in a file that has lost another page too.
+        // A client can store such content, so the value is kept unless the file has lost another page too.
+        let result = salvage(&[&damaged]);
+        assert!(result.values.contains_key("large") && !result.is_complete);
+        assert_eq!(result.doubts["large"], ReviewReason::ForeignPage);
         let damaged = with_page(damaged, LEAF + 4, &[], 0);
         let result = salvage(&[&damaged]);
         assert!(result.values.contains_key("small") && !result.values.contains_key("large"));
