@@ -66,7 +66,7 @@ pub(crate) struct FoundRecord<'a> {
     pub is_damaged: bool,
     /// Whether this value comes from an unconfirmed copy, because the copy in the verified tree is damaged.
     pub replaces_damaged_copy: bool,
-    /// Whether the value has a [`Flaw`], and neither the WAL nor a copy at another offset confirms it.
+    /// Whether the value has an unexplained [`Flaw`], and neither the WAL nor a copy at another offset confirms it.
     pub has_unconfirmed_flaw: bool,
     pub dispute: Dispute,
     /// The best intact copy with another value, if `record` is damaged or disputed.
@@ -146,7 +146,7 @@ impl<'a> Variant<'a> {
             // needs to count as intact.
             is_intact: match record.flaw {
                 Flaw::None => true,
-                Flaw::Possible => {
+                Flaw::Explained | Flaw::Possible => {
                     is_logged
                         || has_several_offsets
                         || linking_files.clone().any(has_whole_last_commit)
@@ -313,7 +313,7 @@ fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
         replaces_damaged_copy: best_located.is_in_tree_or_backup()
             && !best.is_in_tree_or_backup()
             && !best.is_logged,
-        has_unconfirmed_flaw: best.record.flaw > Flaw::None
+        has_unconfirmed_flaw: best.record.flaw >= Flaw::Possible
             && !best.is_logged
             && !best.has_several_offsets,
         dispute,

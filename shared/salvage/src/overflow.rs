@@ -19,7 +19,9 @@ const MIN_PADDING: usize = 32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Flaw {
     None,
-    /// The value holds zeros or another record, as an intact tar file or etcd snapshot also would.
+    /// Like `Possible`, but the value is a tar file or an etcd snapshot, which has such content when intact.
+    Explained,
+    /// The value holds zeros or another record.
     Possible,
     /// The value holds a page header with the right page number, or zeros that match page boundaries exactly.
     /// That does not happen by chance, but a client can write such a value on purpose.
@@ -40,6 +42,15 @@ fn has_padding(bytes: &[u8]) -> bool {
         .is_some_and(|end| is_all_zeros(end))
 }
 
+/// Whether `value` ends with the two empty blocks of a tar file, or begins with a meta page.
+fn is_tar_or_snapshot(value: &[u8]) -> bool {
+    const TAR_BLOCK_BYTES: usize = 512;
+    let end = value.last_chunk::<{ 2 * TAR_BLOCK_BYTES }>();
+    let is_tar =
+        value.len().is_multiple_of(TAR_BLOCK_BYTES) && end.is_some_and(|end| is_all_zeros(end));
+    is_tar || matching_header(value, 0).is_some_and(|header| header.kind() == PageKind::Meta)
+}
+
 /// Whether only zeros lie between `end` and the end of its page, as after the last record of a leaf.
 pub(crate) fn ends_leaf(bytes: &[u8], end: usize, page_bytes: usize) -> bool {
     let page_end = end.next_multiple_of(page_bytes).min(bytes.len());
@@ -51,6 +62,7 @@ pub(crate) fn detect_flaw(
     bytes: &[u8],
     first_page: u64,
     record: Range<usize>,
+    value: &[u8],
     page_bytes: usize,
 ) -> Flaw {
     let starts = (record.start.next_multiple_of(page_bytes)..record.end).step_by(page_bytes);
@@ -79,5 +91,8 @@ pub(crate) fn detect_flaw(
             Flaw::None
         }
     });
-    flaws.fold(Flaw::None, Flaw::max)
+    match flaws.fold(Flaw::None, Flaw::max) {
+        Flaw::Possible if is_tar_or_snapshot(value) => Flaw::Explained,
+        flaw => flaw,
+    }
 }

@@ -288,7 +288,7 @@ impl Scan<'_> {
             offset: file_offset + range.start as u64,
             bytes: u32::try_from(length).ok()?,
             flaw: match whole.is_some() && encoded_bytes(&kv) == length {
-                true => detect_flaw(bytes, first_page, range, self.page_bytes),
+                true => detect_flaw(bytes, first_page, range, kv.value, self.page_bytes),
                 false => Flaw::Certain,
             },
             has_predecessor: revision.is_tombstone || kv.version > 1,
