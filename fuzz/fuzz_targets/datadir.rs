@@ -4,7 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a panic is the report")]
 
 #[allow(unused_imports, reason = "the tests use more of it")]
-#[path = "../../shared/db-report/tests/db_report/fuzzed/mod.rs"]
+#[path = "../../shared/report/db-report/tests/db_report/fuzzed/mod.rs"]
 mod fuzzed;
 
 libfuzzer_sys::fuzz_target!(|bytes: &[u8]| fuzzed::TARGETS[4].1(bytes));

@@ -21,5 +21,5 @@ mod pages;
 mod raised;
 mod shapes;
 #[allow(dead_code, reason = "the reader's own tests use more of it")]
-#[path = "../../shared/etcd-files/tests/pages/writer.rs"]
+#[path = "../../shared/formats/etcd-files/tests/pages/writer.rs"]
 mod writer;

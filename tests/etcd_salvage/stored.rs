@@ -14,13 +14,13 @@ fn summary_in(record: &str) -> Summary {
 #[test]
 fn a_stored_summary_is_read_with_and_without_its_losses() {
     let old = summary_in(include_str!(
-        "../../shared/operations/testdata/salvaged/recovery.json"
+        "../../shared/change/operations/testdata/salvaged/recovery.json"
     ));
     assert!(!old.loses_data());
     assert_eq!((old.unconfirmed_records, old.assumed_backup), (0, None));
 
     let new = summary_in(include_str!(
-        "../../shared/operations/testdata/salvaged-with-loss/recovery.json"
+        "../../shared/change/operations/testdata/salvaged-with-loss/recovery.json"
     ));
     let omission = Omission {
         file: "member/wal of etcd-n1".to_owned(),

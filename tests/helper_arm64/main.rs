@@ -4,7 +4,7 @@
 
 #![allow(clippy::unwrap_used)]
 
-#[path = "../../shared/helper/tests/program/commands.rs"]
+#[path = "../../shared/on-node/helper/tests/program/commands.rs"]
 mod commands;
 
 fn helper() -> Vec<u8> {

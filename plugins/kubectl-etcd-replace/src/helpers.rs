@@ -7,7 +7,7 @@ use std::time::Duration;
 use cli::output::Printer;
 use cli::system::shutdown_signal;
 use kubernetes::helper_pod::remove_all;
-use node::remove_helper_containers;
+use member_manager::remove_helper_containers;
 
 /// After this time, the user is told what the command is waiting for.
 const NOTICE_DELAY: Duration = Duration::from_secs(2);

@@ -18,9 +18,9 @@ mod helper;
 fn main() -> Result<(), Box<dyn Error>> {
     for path in [
         "program",
-        "../etcd-files/src",
-        "../../Cargo.lock",
-        "../../Cargo.toml",
+        "../../formats/etcd-files/src",
+        "../../../Cargo.lock",
+        "../../../Cargo.toml",
     ] {
         println!("cargo::rerun-if-changed={path}");
     }

@@ -24,7 +24,7 @@ pub mod fault;
 mod fixture;
 // Its `main` is for cargo to call.
 #[allow(dead_code)]
-#[path = "../../../shared/helper/build.rs"]
+#[path = "../../../shared/on-node/helper/build.rs"]
 pub mod helper_build;
 mod killer;
 mod kubeadm;

@@ -15,7 +15,7 @@ use cli::system::shutdown_signal;
 use cluster::access::args::AccessArgs;
 use cluster::access::{Settings, parse_duration, prompt_for_password, settings};
 use cluster::top::read_cluster;
-use usage::{Cause, Report};
+use top::{Cause, Report};
 
 use super::assess::{remove_helpers, runtime};
 use super::db::TextOrJson;
@@ -91,9 +91,9 @@ fn read_file(path: &Path) -> Result<Report, ShownError> {
     let source_name = path.display().to_string();
 
     let mut report = match archive::TemporarySnapshot::unpack(path)? {
-        None => usage::read_and_check_file(path, &source_name)?,
+        None => top::read_and_check_file(path, &source_name)?,
         // The error must not name the temporary file.
-        Some(file) => usage::read_and_check_file(file.path(), &source_name).map_err(|error| {
+        Some(file) => top::read_and_check_file(file.path(), &source_name).map_err(|error| {
             ShownError::unknown(format!("cannot read the etcd database in {source_name:?}"))
                 .caused_by(error.causes().join(": "))
                 .with_hint(format!(
@@ -155,7 +155,7 @@ fn print(mut report: Report, flags: &[String], args: &TopArgs, printer: Printer)
     if args.output == TextOrJson::Json {
         printer.data(&report.to_json());
     } else {
-        let text = usage::render(&report, printer.stdout_columns(), printer.is_plain());
+        let text = top::render(&report, printer.stdout_columns(), printer.is_plain());
         let clear_or_separator = match args.watch {
             Some(_) if printer.stdout_is_terminal() && !printer.is_plain() => CLEAR_SCREEN,
             Some(_) => "\n",

@@ -9,7 +9,7 @@ use cli::output::Printer;
 use diagnosis::view::ClusterView;
 use engine::interrupt::{cancel_on_interrupt, read_line};
 use engine::journal::{Outcome, Run, load_runs};
-use node::{Leftover, NodeError};
+use member_manager::{Leftover, NodeError};
 use operations::replace::Replacement;
 use planner::{Refusal, RefusalId};
 

@@ -10,7 +10,7 @@ use cluster::access::{self, args::AccessArgs};
 use engine::interrupt::cancel_on_interrupt;
 use engine::journal::{Run, load_runs, runs_directory};
 use engine::{Cluster, NetworkBackend, Options};
-use node::view::LockHolder;
+use member_manager::view::LockHolder;
 use serde::Serialize;
 
 use crate::exit;

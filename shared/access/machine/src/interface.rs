@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! The [`Machine`] trait, which gives the same access to a local and a remote node. The *node helper*
-//! that it runs is the static binary in `shared/helper`.
+//! that it runs is the static binary in `shared/on-node/helper`.
 
 use std::io;
 use std::net::IpAddr;

@@ -5,7 +5,7 @@
 use async_trait::async_trait;
 use base::error::ShownError;
 use cluster::access::{self, Access, Settings};
-use node::{NodeRequest, OpenOutcome};
+use member_manager::{NodeRequest, OpenOutcome};
 
 #[async_trait(?Send)]
 pub trait Backend {
@@ -34,6 +34,6 @@ impl Backend for NetworkBackend {
         request: &NodeRequest<'_>,
         health_command: &str,
     ) -> Result<OpenOutcome, ShownError> {
-        node::open(request, health_command).await
+        member_manager::open(request, health_command).await
     }
 }

@@ -14,10 +14,10 @@ use cluster::access::{Access, CacheKeys, ExpectedCluster, Settings, SilentHosts}
 use cluster::observe::{ObserveOptions, observe};
 use diagnosis::view::ClusterView;
 use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError, StreamFactory};
+use member_manager::view::LockHolder;
+use member_manager::{NodeRequest, OpenOutcome};
 use model::{AccessReport, ClusterId, Observation, ProcessObservation, Via};
 use net::TlsMaterial;
-use node::view::LockHolder;
-use node::{NodeRequest, OpenOutcome};
 use tokio::sync::mpsc;
 
 use crate::{Backend, Options, endpoints, lock};

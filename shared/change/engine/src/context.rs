@@ -22,8 +22,8 @@ use cli::system::{machine_name, user_name};
 use cluster::access::Settings;
 use indicatif::ProgressBar;
 use jiff::Timestamp;
-use node::MemberManager;
-use node::view::LockHolder;
+use member_manager::MemberManager;
+use member_manager::view::LockHolder;
 
 use self::lease::Lease;
 use self::peers::Peers;

@@ -3,7 +3,7 @@
 
 use base::error::{Kind, ShownError};
 use etcd_api::EtcdError;
-use node::NodeError;
+use member_manager::NodeError;
 use planner::Refusal;
 
 use crate::journal::JournalError;

@@ -10,7 +10,7 @@ use etcd_api::wire::{
     TxnRequest,
 };
 use etcd_api::{EtcdClient, EtcdError};
-use node::view::LockHolder;
+use member_manager::view::LockHolder;
 
 pub const KEY: &str = "kubectl-etcd.io/replace/lock";
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use base::shell::quote;
-use node::NodeRequest;
+use member_manager::NodeRequest;
 use planner::{Refusal, RefusalId};
 use serde::{Deserialize, Serialize};
 

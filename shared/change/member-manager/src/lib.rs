@@ -6,7 +6,7 @@
 //!
 //! Terms used throughout this crate:
 //!
-//! - The *node helper* is the static binary in `shared/helper`, which performs file operations.
+//! - The *node helper* is the static binary in `shared/on-node/helper`, which performs file operations.
 //! - A *run* is one operation, such as a replacement. Another process can resume it.
 //! - A *stamp* is a UTC time such as `20261122T101530Z`, which is used in names.
 //! - To *set aside* a path is to rename it to `PATH.before-STAMP` instead of deleting it.

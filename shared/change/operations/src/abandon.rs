@@ -7,9 +7,9 @@ use base::error::ShownError;
 use diagnosis::view::{ClusterView, Target};
 use engine::journal::{Event, Outcome, Run, load_runs};
 use engine::{Context, Environment, Kind, Options, command, exit, target};
+use member_manager::NodeRequest;
+use member_manager::view::{LockHolder, NodeView};
 use model::Observation;
-use node::NodeRequest;
-use node::view::{LockHolder, NodeView};
 use planner::{Choice, Refusal, RefusalId};
 
 use crate::{nodes, recover};

@@ -11,9 +11,9 @@ use diagnosis::view::{MemberView, Target};
 use engine::target::ResolvedTarget;
 use engine::{Context, Failure};
 use machine::Machine;
+use member_manager::view::Obstacle;
+use member_manager::{MemberManager, NodeRequest, OpenOutcome};
 use model::{Observation, ProcessKind};
-use node::view::Obstacle;
-use node::{MemberManager, NodeRequest, OpenOutcome};
 use planner::Refusal;
 
 use crate::abandon::lock_file_refusal;

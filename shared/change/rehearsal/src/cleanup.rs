@@ -8,7 +8,7 @@ use docker_client::{Engine, EngineError, ListFilter};
 use serde_json::Value;
 
 use super::names;
-use node::CONTAINER_LABEL;
+use member_manager::CONTAINER_LABEL;
 
 /// Removal is repeated, because the engine may still complete an interrupted create call.
 const MAX_PASSES: u32 = 20;

@@ -122,7 +122,7 @@ fn load_catalogue() -> &'static Catalogue {
 }
 
 fn captured_directory() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/logs/captured")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/fixtures/logs/captured")
 }
 
 fn read_captured(release: &str, case: &str) -> String {
@@ -305,7 +305,7 @@ fn a_log_cut_in_the_middle_of_the_next_start_is_about_the_crash_before() {
 
 #[test]
 fn a_crash_loop_has_the_same_cause_after_every_line_of_the_next_start() {
-    let crash = include_str!("../../../tests/fixtures/logs/3.4.23/wal-tail.log");
+    let crash = include_str!("../../../../tests/fixtures/logs/3.4.23/wal-tail.log");
     assert!(crash.contains("failed to find member"));
     // The recording lacks the first lines of its start.
     let mut log = format!("{crash}2026-11-22 10:52:58.000000 I | etcdmain: etcd Version: 3.4.23\n");

@@ -38,7 +38,7 @@ fn report(observation: Observation, format: OutputFormat) -> String {
 
 #[test]
 fn findings() {
-    let kubeadm = include_str!("../../diagnosis/src/rules/tests/kubeadm-not-ready.json");
+    let kubeadm = include_str!("../../../decide/diagnosis/src/rules/tests/kubeadm-not-ready.json");
     for (name, observation) in [
         ("corrupt-database", crashed("multiref")),
         ("corrupt-wal", crashed("wal-record")),
@@ -179,7 +179,7 @@ fn with_member_changed(
 /// etcd-n2 restarts in a loop with the log that was recorded for this fault.
 fn crashed(fault: &str) -> Observation {
     let path = format!(
-        "{}/../../tests/fixtures/logs/3.5.16/{fault}.log",
+        "{}/../../../tests/fixtures/logs/3.5.16/{fault}.log",
         env!("CARGO_MANIFEST_DIR")
     );
     let log = std::fs::read_to_string(path).unwrap();

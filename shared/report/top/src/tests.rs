@@ -342,7 +342,7 @@ fn metrics_give_rates_only_for_one_process() {
 
 #[test]
 fn a_snapshot_with_a_wrong_or_incomplete_checksum_is_damaged() {
-    let sound = include_bytes!("../../../tests/fixtures/db/etcd-3.5.1-snapshot.db");
+    let sound = include_bytes!("../../../../tests/fixtures/db/etcd-3.5.1-snapshot.db");
     let cut = &sound[..sound.len() - 1];
     let file = tempfile::NamedTempFile::new().unwrap();
     for (bytes, cause) in [

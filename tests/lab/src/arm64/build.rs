@@ -71,7 +71,7 @@ fn build(directory: &Path) -> Result<()> {
         cargo.env("RUSTC", tools.rust.join("rustc"));
         cargo
     };
-    let manifest = lab.join("../../shared/helper/program/Cargo.toml");
+    let manifest = lab.join("../../shared/on-node/helper/program/Cargo.toml");
     let built = helper_build::build(cargo, &manifest, "aarch64-unknown-linux-gnu", directory)
         .map_err(|error| LabError::value(error.to_string()))?;
     let bytes = fs::read(&built).map_err(LabError::file("read", &built))?;

@@ -93,7 +93,7 @@ pub async fn replay(etcd: &Path, directory: &Path) -> io::Result<()> {
     }
     // etcd exited by itself, so the replay failed. Its output gives the reason.
     let output = String::from_utf8_lossy(&std::fs::read(log)?).into_owned();
-    let reason = node::fatal_line(output.lines());
+    let reason = member_manager::fatal_line(output.lines());
     let reason = reason.or_else(|| output.lines().next().map(str::to_owned));
     Err(io::Error::other(reason.unwrap_or_else(|| {
         "it exited without a message".to_owned()

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use db_report::{parse_wal_identity, wal_identity};
 use docker_client::{Engine, EngineOptions, Environment, resolve};
+use etcd_files::{parse_wal_identity, wal_identity};
 use machine::Machine;
 use model::{ProcessKind, ProcessObservation};
 use serde_json::Value;

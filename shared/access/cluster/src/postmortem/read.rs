@@ -7,11 +7,11 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use db_report::{
-    CheckOptions, FileSource, InspectOptions, WalReport, check_source, compare_with_log, inspect,
-};
 use diagnosis::report::{Assessment, Evidence};
 use etcd_files::sentences::{describe_database, describe_file_faults, describe_files, is_sound};
+use etcd_files::{
+    CheckOptions, FileSource, InspectOptions, WalReport, check_source, compare_with_log, inspect,
+};
 use futures_util::future::join_all;
 use machine::Machine;
 use tokio::sync::oneshot;

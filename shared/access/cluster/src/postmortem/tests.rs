@@ -21,7 +21,7 @@ const LOG: &str = "2026-12-01 10:00:00.000000 I | etcdmain: etcd Version: 3.4.23
 
 /// Returns the assessment of one local member with this state and log.
 fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
-    let identity = db_report::wal_identity(&data_dir.join("member/wal"));
+    let identity = etcd_files::wal_identity(&data_dir.join("member/wal"));
     let member = ListedMember {
         id: MemberId(identity.map_or(7, |identity| identity.member_id)),
         name: "etcd-n1".to_owned(),
@@ -90,7 +90,7 @@ fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
 /// Creates a data directory from the fixtures, and applies `change` to the database.
 fn data_dir(change: impl FnOnce(&mut Vec<u8>)) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
-    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/db");
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/fixtures/db");
     let member = dir.path().join("member");
     fs::create_dir_all(member.join("snap")).unwrap();
     fs::create_dir_all(member.join("wal")).unwrap();

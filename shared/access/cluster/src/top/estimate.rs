@@ -17,7 +17,7 @@ use etcd_api::wire::{KeyValue, RangeRequest};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use prost::Message;
-use usage::{Page, Report, Tally};
+use top::{Page, Report, Tally};
 
 use super::member::{MemberReader, is_compacted};
 use super::scan::{key_usage, old_revisions, read_versions_at_compaction};

@@ -11,7 +11,7 @@ use futures_util::stream::{LocalBoxStream, try_unfold};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use usage::{Page, PageLimits};
+use top::{Page, PageLimits};
 
 use crate::access::api::etcdctl::PodEtcdctl;
 

@@ -11,7 +11,7 @@ use base::error::ShownError;
 use etcd_api::wire::KeyValue;
 use futures_util::StreamExt as _;
 use tokio::time::{Instant, timeout_at};
-use usage::{Change, KeyUsage, Page, Pager, Report, Tally};
+use top::{Change, KeyUsage, Page, Pager, Report, Tally};
 
 use super::member::{MemberReader, is_compacted};
 

@@ -11,7 +11,7 @@ use etcd_api::{Endpoint, EtcdClient};
 use futures_util::future::{LocalBoxFuture, try_join};
 use kubernetes::{KubeLogin, metrics_page};
 use model::{AlarmKind, Observation, Via};
-use usage::{Report, Source, Tally};
+use top::{Report, Source, Tally};
 
 use super::estimate;
 use super::member::MemberReader;
@@ -196,6 +196,6 @@ async fn from_api_server(settings: &Settings, sample: Duration) -> Result<Report
         tokio::time::sleep(sample).await;
         (before, now) = (now, metrics_page(&target, timeout).await?);
     }
-    usage::from_api_metrics(&target.server, &before, &now, began.elapsed().as_secs_f64())
+    top::from_api_metrics(&target.server, &before, &now, began.elapsed().as_secs_f64())
         .ok_or_else(|| ShownError::unknown("they count no stored objects"))
 }

@@ -15,7 +15,7 @@ use super::sources::{Discovery, discover};
 use crate::model::{ApiObjects, Placement};
 
 fn fixture_directory() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures/api")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/fixtures/api")
 }
 
 fn discover_fixture(name: &str) -> Discovery {

@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use base::retry::{RETRY_PAUSE, Retry};
+use member_manager::NodeError;
+use member_manager::view::LockHolder;
 use model::ProbeErrorKind;
-use node::NodeError;
-use node::view::LockHolder;
 use planner::{Refusal, RefusalId};
 
 use crate::lock::{self, Attempt};
@@ -151,7 +151,7 @@ impl Context {
             return Err(Failure::LockLost(Box::new(error.with_hint(format!(
                 "Resume on the machine where it was started. If you are sure that the process has \
                  ended, delete `{}` in the member's data directory.",
-                node::LOCK_FILE
+                member_manager::LOCK_FILE
             )))));
         }
         if let Some(node) = &self.node {

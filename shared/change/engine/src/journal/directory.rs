@@ -10,7 +10,7 @@ use std::time::Duration;
 use base::error::{Explain, Kind};
 use cli::system::{Lock, create_private_dir, private_executable, private_file, sync_dir};
 use jiff::Timestamp;
-use node::{MemberDefinition, RESCUE_AFTER, RESCUE_BEFORE};
+use member_manager::{MemberDefinition, RESCUE_AFTER, RESCUE_BEFORE};
 use serde::Serialize;
 
 use super::event::{Entry, Event};

@@ -4,8 +4,8 @@
 //! `Step` and `Done` around each step, and `Finished`. Journals of older releases must stay readable.
 
 use jiff::Timestamp;
+use member_manager::MemberDefinition;
 use model::MemberId;
-use node::MemberDefinition;
 use serde::{Deserialize, Serialize};
 
 use crate::{Choices, Kind, StepId};

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! The interface for running the node helper, a static binary that performs file operations on a
-//! node. `shared/helper/program/src/commands` documents its commands.
+//! node. `shared/on-node/helper/program/src/commands` documents its commands.
 
 use async_trait::async_trait;
 use node_helper::{Kind, Outcome, Stat};

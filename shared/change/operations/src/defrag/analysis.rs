@@ -59,7 +59,7 @@ impl Step<Defrag> for Analyze {
 }
 
 /// Analyzes the run's snapshot or, if there is none, the live cluster.
-async fn read_usage(defrag: &Defrag) -> Result<usage::Report, ShownError> {
+async fn read_usage(defrag: &Defrag) -> Result<top::Report, ShownError> {
     let Some(path) = defrag.context.run().snapshot else {
         let settings = defrag.context.cluster.settings().clone();
         let (rate_sample, ignore_progress) = (Duration::ZERO, |_: u64| {});
@@ -73,6 +73,6 @@ async fn read_usage(defrag: &Defrag) -> Result<usage::Report, ShownError> {
     let view = defrag.view();
     let quotas = view.voters().filter_map(MemberView::quota_bytes);
     let quota = quotas.chain(old_quotas).min();
-    let report = tokio::task::spawn_blocking(move || usage::read_file(&path, quota)).await;
+    let report = tokio::task::spawn_blocking(move || top::read_file(&path, quota)).await;
     report.map_err(|error| ShownError::failed(format!("the analysis was aborted: {error}")))?
 }

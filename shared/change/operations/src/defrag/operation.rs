@@ -12,8 +12,8 @@ use engine::{
     Cluster, Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary, target,
 };
 use futures_util::future::join_all;
+use member_manager::view::LockHolder;
 use model::{Contents, MemberId, Observation};
-use node::view::LockHolder;
 use planner::{Refusal, RefusalId};
 
 use super::analysis::Analyze;

@@ -8,8 +8,8 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use engine::journal::Outcome;
 use engine::{Failure, Step, StepId, StepText, refuse};
+use member_manager::quota::Direction;
 use model::MemberId;
-use node::quota::Direction;
 use planner::RefusalId;
 
 use super::Defrag;
@@ -194,9 +194,9 @@ impl Defrag {
         self.quota.save(&self.context)?;
         match node.manager.change_quota(&change.change, direction).await {
             // Someone else edited the settings. Ignore the refusal, because the member has the wanted quota.
-            Err(node::NodeError::Refused(refusal))
+            Err(member_manager::NodeError::Refused(refusal))
                 if had_wanted_quota && refusal.id == RefusalId::CannotRaiseQuota => {}
-            Err(refused @ node::NodeError::Refused(_)) => return Err(refused.into()),
+            Err(refused @ member_manager::NodeError::Refused(_)) => return Err(refused.into()),
             other => other.map_err(|error| self.restart_failure(error.into_shown()))?,
         }
         // An interrupted attempt may have written a manifest that the kubelet has not read yet. A pod that

@@ -7,8 +7,8 @@ use diagnosis::quota::{NodeCapacity, configured_bytes};
 use diagnosis::view::MemberView;
 use engine::target::{self, ResolvedTarget};
 use engine::{Failure, refuse};
-use node::NodeError;
-use node::view::{NodeView, Obstacle};
+use member_manager::NodeError;
+use member_manager::view::{NodeView, Obstacle};
 use planner::{Refusal, RefusalId};
 
 use super::Defrag;

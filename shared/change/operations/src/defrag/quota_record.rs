@@ -5,8 +5,8 @@ use base::error::ShownError;
 use diagnosis::view::{ClusterView, Target};
 use engine::Context;
 use engine::journal::Run;
+use member_manager::quota::QuotaChange;
 use model::MemberId;
-use node::quota::QuotaChange;
 use serde::{Deserialize, Serialize};
 
 use super::report::format_size;

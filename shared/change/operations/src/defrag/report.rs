@@ -6,7 +6,7 @@ use diagnosis::quota::SUGGESTED_MAX_BYTES;
 use diagnosis::view::{MemberView, labels};
 use engine::journal::Outcome;
 use engine::{Report, StepId, Summary, Table};
-use node::quota::QuotaChange;
+use member_manager::quota::QuotaChange;
 use serde_json::json;
 
 use super::Defrag;

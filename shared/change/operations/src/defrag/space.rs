@@ -124,7 +124,7 @@ async fn free_for_process(context: &Context, member: &MemberView<'_>) -> Option<
             .all(|flag| server.config.get(flag) == process.config.get(flag))
     })?;
     // An absolute data directory becomes `/proc/PID/root/DIR`, and a relative one `/proc/PID/cwd/DIR`.
-    let path = node::DataPaths::from_config(&server.config, "cwd").data_dir;
+    let path = member_manager::DataPaths::from_config(&server.config, "cwd").data_dir;
     let root = if path.starts_with('/') { "root" } else { "" };
     let path = format!("/proc/{}/{root}{path}", server.pid);
     let output = machine.run_helper(&["space", &path], &[]).await.ok()?;

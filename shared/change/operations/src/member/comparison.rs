@@ -8,8 +8,8 @@ use diagnosis::blockers::would_fail;
 use diagnosis::view::{ClusterView, InitialPeers, Responder};
 use engine::Context;
 use engine::target::ResolvedTarget;
-use node::MemberManager;
-use node::view::RuntimeState;
+use member_manager::MemberManager;
+use member_manager::view::RuntimeState;
 
 use super::state::{ProcessState, TargetState};
 use crate::member_files::divergence::{DivergedFileSummary, compare_logs, read_file_summary};

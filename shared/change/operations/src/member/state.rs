@@ -22,8 +22,8 @@ use serde::{Deserialize, Serialize};
 use base::error::ShownError;
 use engine::journal::Run;
 use engine::{Cluster, Options, StepId, target};
-use node::view::{LockHolder, NodeView, RuntimeState};
-use node::{MemberManager, fatal_line};
+use member_manager::view::{LockHolder, NodeView, RuntimeState};
+use member_manager::{MemberManager, fatal_line};
 
 /// The cluster, the target's node and the unfinished run at one moment.
 #[derive(Clone, Debug)]
@@ -337,8 +337,8 @@ impl TargetState {
         initial_cluster(&self.candidate(options))
     }
 
-    pub(crate) fn join_settings(&self, options: &Options) -> node::JoinSettings {
-        node::JoinSettings {
+    pub(crate) fn join_settings(&self, options: &Options) -> member_manager::JoinSettings {
+        member_manager::JoinSettings {
             initial_cluster: self.initial_cluster(options),
             removed: self.node.forbidden_flags.clone(),
         }

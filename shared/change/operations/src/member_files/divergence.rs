@@ -9,8 +9,8 @@ use diagnosis::view::ClusterView;
 use engine::Context;
 use engine::target::ResolvedTarget;
 use etcd_files::{ChangeKind, EntryKind, WalHistory};
+use member_manager::{DataPaths, MemberManager};
 use model::{ListedMember, MemberId, Observation};
-use node::{DataPaths, MemberManager};
 use recovery::{count_unreplicated_writes, logged_members};
 
 use super::files::{CopyDirectory, MemberFiles, NodeCheck, read_history, to_listed_member};

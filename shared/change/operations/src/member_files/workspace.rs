@@ -13,7 +13,7 @@ use cli::system::private_file;
 use indicatif::ProgressBar;
 use jiff::Timestamp;
 use machine::{Machine, Metadata};
-use node::{DataPaths, RECOVERY_DIRECTORY};
+use member_manager::{DataPaths, RECOVERY_DIRECTORY};
 use node_helper::Outcome;
 
 use super::files::local_error;

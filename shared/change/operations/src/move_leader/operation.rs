@@ -14,8 +14,8 @@ use engine::{
     target,
 };
 use jiff::Timestamp;
+use member_manager::view::LockHolder;
 use model::{Observation, Probe, ProbeErrorKind};
-use node::view::LockHolder;
 use planner::{Refusal, RefusalId};
 use serde_json::json;
 

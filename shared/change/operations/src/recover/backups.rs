@@ -15,7 +15,7 @@ use cli::system::free_bytes;
 use etcd_files::DatabaseSummary;
 use jiff::Timestamp;
 use machine::Metadata;
-use node::DataPaths;
+use member_manager::DataPaths;
 use planner::{Refusal, RefusalId};
 use recovery::Evidence;
 

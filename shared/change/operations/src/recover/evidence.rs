@@ -11,9 +11,9 @@ use diagnosis::view::{ClusterView, Target, has_quorum};
 use engine::{Failure, refuse};
 use etcd_files::{AlarmKind, DatabaseSummary, Ending, Identity, LogSummary};
 use futures_util::future::try_join_all;
+use member_manager::view::RuntimeState;
 use model::releases::IGNORES_SNAPSHOT_FILES;
 use model::{ClusterId, ListSource, ListedMember, MemberId, ProcessState, Version};
-use node::view::RuntimeState;
 use planner::{Refusal, RefusalId};
 use recovery::{AppliedState, DatabaseFacts, Evidence, LogFacts, MemberFacts, Presence, Survey};
 

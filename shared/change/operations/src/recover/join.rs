@@ -15,9 +15,9 @@ use engine::{Cluster, Failure, lock};
 use etcd_api::{Endpoint, EtcdClient};
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
+use member_manager::MemberDefinition;
+use member_manager::view::RuntimeState;
 use model::{AlarmKind, Observation, REVISION_BUMP};
-use node::MemberDefinition;
-use node::view::RuntimeState;
 use planner::RefusalId;
 use recovery::{Loss, Uncertainty};
 
@@ -55,7 +55,7 @@ impl Recovery {
         let end_api_server_backoff = async {
             tokio::time::sleep(WAIT_READY_DELAY).await;
             node.manager
-                .wait_ready(node::WaitFor::Node, &self.context.stop)
+                .wait_ready(member_manager::WaitFor::Node, &self.context.stop)
                 .await;
             pending::<Infallible>().await
         };
@@ -89,7 +89,7 @@ impl Recovery {
                 return Err(error);
             }
             let log_line = view.exit_log_line.as_deref();
-            let why = log_line.map_or(view.wording.not_started_advice, node::log_message);
+            let why = log_line.map_or(view.wording.not_started_advice, member_manager::log_message);
             Err(ShownError::failed(format!("{}: {why}", view.runtime_text)))
         });
         let (client, header) = started.await?;
@@ -217,7 +217,7 @@ impl Recovery {
         let nodes = joined.filter_map(|member| member.node.as_ref());
         let waits = nodes.map(|node| {
             node.manager
-                .wait_ready(node::WaitFor::Node, &self.context.stop)
+                .wait_ready(member_manager::WaitFor::Node, &self.context.stop)
         });
         join_all(waits).await.into_iter().flatten().collect()
     }

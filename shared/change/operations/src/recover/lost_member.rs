@@ -9,8 +9,8 @@ use base::shell::quote;
 use engine::Failure;
 use engine::journal::{Event, Outcome, load_runs};
 use etcd_api::EtcdClient;
+use member_manager::JoinSettings;
 use model::{ListedMember, quorum_size};
-use node::JoinSettings;
 
 use super::Recovery;
 use super::member::Member;

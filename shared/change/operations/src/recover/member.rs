@@ -10,12 +10,12 @@ use diagnosis::view::Target;
 use engine::target;
 use etcd_api::Endpoint;
 use machine::Machine;
+use member_manager::view::{NodeView, RuntimeState};
+use member_manager::{DataPaths, MemberManager, NodeRequest, OpenOutcome};
 use model::{
     ListedMember, MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation,
     Version,
 };
-use node::view::{NodeView, RuntimeState};
-use node::{DataPaths, MemberManager, NodeRequest, OpenOutcome};
 use planner::{Refusal, RefusalId};
 
 use super::record::MemberRecord;

@@ -9,7 +9,7 @@ use base::shell::quote;
 use diagnosis::view::has_quorum;
 use engine::journal::{Run, load_runs};
 use engine::{Failure, Options, StepId, refuse};
-use node::view::LockHolder;
+use member_manager::view::LockHolder;
 use planner::Refusal;
 
 use super::Recovery;

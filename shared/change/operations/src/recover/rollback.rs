@@ -10,7 +10,7 @@ use base::error::ShownError;
 use base::shell::quote;
 use engine::{Failure, StepId, refuse, stamp};
 use jiff::{SignedDuration, Timestamp};
-use node::view::RuntimeState;
+use member_manager::view::RuntimeState;
 use planner::{Refusal, RefusalId};
 
 use super::Recovery;

@@ -12,8 +12,8 @@ use engine::journal::{Event, Journal, load_definition};
 use engine::{Failure, StepId, refuse};
 use etcd_api::EtcdClient;
 use futures_util::future::join_all;
-use node::view::RuntimeState;
-use node::{JoinSettings, MemberDefinition};
+use member_manager::view::RuntimeState;
+use member_manager::{JoinSettings, MemberDefinition};
 use planner::{Refusal, RefusalId};
 use recovery::{AppliedState, BaseData, Loss};
 

@@ -52,7 +52,8 @@ impl Removal {
     async fn replace_alias(&self, url: &mut String, hosts_files: &str) {
         if let Ok(mut endpoint) = Endpoint::parse(url, /* default_tls */ true)
             && let Some(host) = self.member_hosts().pop()
-            && node::leads_to_node(url, hosts_files, &self.member_node(), endpoint.port).await
+            && member_manager::leads_to_node(url, hosts_files, &self.member_node(), endpoint.port)
+                .await
         {
             endpoint.host = host;
             *url = endpoint.to_string();
@@ -147,20 +148,22 @@ impl Removal {
                 hosts_files += &(machine.read_text("/etc/hosts").await.unwrap_or_default() + "\n");
                 let config = machine.read_text(ADMIN_CONFIG).await.unwrap_or_default();
                 let source = format!("{ADMIN_CONFIG} on {}", machine.name());
-                endpoints.extend(node::kubeconfig_server(&config).map(|url| (url, source)));
+                endpoints
+                    .extend(member_manager::kubeconfig_server(&config).map(|url| (url, source)));
             }
         }
         if endpoints.is_empty() {
             return ApiClients::Unknown;
         }
         for (url, source) in endpoints {
-            if node::leads_to_node(&url, &hosts_files, node, port).await {
+            if member_manager::leads_to_node(&url, &hosts_files, node, port).await {
                 let node = node.name.clone();
                 return ApiClients::All { node, url, source };
             }
         }
         let kubeconfig_url = self.context.cluster.api_server().unwrap_or_default();
-        match node::leads_to_node(&kubeconfig_url, /* hosts_files */ "", node, port).await {
+        match member_manager::leads_to_node(&kubeconfig_url, /* hosts_files */ "", node, port).await
+        {
             true => ApiClients::ThisKubeconfig,
             false => ApiClients::NoneFound,
         }

@@ -10,9 +10,9 @@ use diagnosis::view::{ClusterView, Target};
 use engine::journal::{Run, load_definition};
 use engine::target::{self, ResolvedTarget};
 use engine::{Context, Environment, Kind, StepId};
+use member_manager::NodeRequest;
+use member_manager::view::{NodeView, RuntimeState};
 use model::Observation;
-use node::NodeRequest;
-use node::view::{NodeView, RuntimeState};
 use serde::{Deserialize, Serialize};
 
 use super::Removal;

@@ -7,9 +7,9 @@ use base::error::ShownError;
 use diagnosis::blockers::{Candidate, MachineAccess, cluster_api_refusal};
 use engine::journal::Outcome;
 use engine::{Context, Failure, Operation, Report, Step, StepId, StepText, Steps, Summary};
+use member_manager::view::NodeView;
+use member_manager::{JoinSettings, MemberDefinition};
 use model::{ApiServer, ListSource, MemberId};
-use node::view::NodeView;
-use node::{JoinSettings, MemberDefinition};
 use planner::{Refusal, RefusalId};
 
 use super::api_servers::ApiClients;

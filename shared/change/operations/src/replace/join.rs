@@ -14,8 +14,8 @@ use base::shell::quote;
 use diagnosis::view::majority_leader;
 use engine::journal::Event;
 use engine::{Failure, Step, StepId, StepText};
-use node::NodeStep;
-use node::view::{NodeView, RuntimeState};
+use member_manager::NodeStep;
+use member_manager::view::{NodeView, RuntimeState};
 
 use super::Replacement;
 use crate::member::state::{ProcessState, TargetState};
@@ -251,7 +251,10 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
 /// Explains a long wait if the member crashes or stays stopped. It may still start later.
 fn start_warning(view: &NodeView, wait_text: &str, waited: Duration) -> Option<String> {
     let (place, advice) = (&view.place, &view.wording.not_started_advice);
-    let log_line = view.exit_log_line.as_deref().map(node::log_message);
+    let log_line = view
+        .exit_log_line
+        .as_deref()
+        .map(member_manager::log_message);
     let log_line = log_line.unwrap_or_default();
     let is_overdue = waited > START_WARNING_DELAY;
     match view.runtime {
@@ -338,7 +341,7 @@ fn timeout_failure(
         error = error.caused_by(runtime);
     }
     if let Some(log_line) = &state.node.exit_log_line {
-        error = error.caused_by(node::log_message(log_line));
+        error = error.caused_by(member_manager::log_message(log_line));
     }
     let advice = &state.node.wording.not_started_advice;
     if state.node.runtime == RuntimeState::Stopped && !advice.is_empty() {

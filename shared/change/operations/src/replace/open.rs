@@ -15,12 +15,12 @@ use engine::journal::{Event, Journal, Outcome, Run, is_in_use, load_definition, 
 use engine::target::{self, ResolvedTarget};
 use engine::{Cluster, Context, Environment, Kind, Options, StepId, stamp};
 use jiff::Timestamp;
-use model::{ClusterId, MemberId, Observation};
-use node::view::LockHolder;
-use node::{
+use member_manager::view::LockHolder;
+use member_manager::{
     MemberDefinition, MemberManager, NodeRequest, OpenOutcome, RESCUE_AFTER, RESCUE_BEFORE,
     RunRecord,
 };
+use model::{ClusterId, MemberId, Observation};
 use planner::RefusalId;
 
 use super::Replacement;

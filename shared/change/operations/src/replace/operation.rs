@@ -11,9 +11,9 @@ use diagnosis::view::MemberView;
 use engine::journal::{Event, Outcome};
 use engine::{Context, Failure, Operation, Report, StepId, Steps, Summary};
 use jiff::Timestamp;
+use member_manager::view::NodeView;
+use member_manager::{JoinSettings, MemberDefinition, MemberManager, RunRecord};
 use model::MemberId;
-use node::view::NodeView;
-use node::{JoinSettings, MemberDefinition, MemberManager, RunRecord};
 use planner::Refusal;
 
 use super::join::{Add, Recreate, Wait};

@@ -11,9 +11,9 @@ use engine::{
     Cluster, Context, Environment, Failure, Kind, Operation, Report, Step, StepId, StepText, Steps,
     Summary,
 };
+use member_manager::view::LockHolder;
 use model::releases::UNSAFE_LEARNERS;
 use model::{MemberId, Observation};
-use node::view::LockHolder;
 use planner::{Refusal, RefusalId};
 use serde_json::json;
 

@@ -30,7 +30,10 @@ impl Replacement {
             _ => "no quorum".to_owned(),
         };
         let mut facts = vec![("process", format!("{}: {}", node.place, node.runtime_text))];
-        let message = node.exit_log_line.as_deref().map(node::log_message);
+        let message = node
+            .exit_log_line
+            .as_deref()
+            .map(member_manager::log_message);
         facts.extend(message.map(|message| ("last log message", message)));
         facts.push((
             "failures tolerated",

@@ -49,7 +49,7 @@ impl Step<Replacement> for Verify {
             let _progress = replacement.context.progress("waiting for the server", None);
             server_status = replacement
                 .node
-                .wait_ready(node::WaitFor::Node, &replacement.context.stop)
+                .wait_ready(member_manager::WaitFor::Node, &replacement.context.stop)
                 .await;
         }
         verify(replacement).await?;
@@ -68,7 +68,7 @@ impl Step<Replacement> for Verify {
             // No node can report that it is ready during the alarm. The wait also ends the API server's back-off.
             let _ = replacement
                 .node
-                .wait_ready(node::WaitFor::ApiServer, &context.stop)
+                .wait_ready(member_manager::WaitFor::ApiServer, &context.stop)
                 .await;
             let defrag = context.options.command("defrag");
             context.warn(&format!(
@@ -80,7 +80,7 @@ impl Step<Replacement> for Verify {
         if server_status.is_none() {
             server_status = replacement
                 .node
-                .wait_ready(node::WaitFor::Node, &context.stop)
+                .wait_ready(member_manager::WaitFor::Node, &context.stop)
                 .await;
         }
         replacement.api_server_status = match server_status {

@@ -4,8 +4,8 @@
 
 use diagnosis::view::{ClusterView, FileComparison, Target};
 use engine::{Context, Failure, refuse};
+use member_manager::view::NodeView;
 use model::{Observation, WalIdentity};
-use node::view::NodeView;
 use planner::{Refusal, RefusalId};
 
 use super::files::add_node_facts;

@@ -9,8 +9,8 @@ use diagnosis::view::{ClusterView, Target};
 use engine::Context;
 use etcd_files::EntryId;
 use machine::Machine;
+use member_manager::view::NodeView;
 use model::{MemberObservation, Observation, Probe, ProcessKind, ProcessObservation, ProcessState};
-use node::view::NodeView;
 
 use crate::nodes::{self, ReachedNode};
 

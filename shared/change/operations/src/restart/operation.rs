@@ -12,8 +12,8 @@ use engine::journal::{Outcome, Run};
 use engine::{
     Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary, refuse, target,
 };
+use member_manager::view::NodeView;
 use model::Observation;
-use node::view::NodeView;
 use planner::{Activity, Command, Refusal, RefusalId};
 use serde::{Deserialize, Serialize};
 use serde_json::json;

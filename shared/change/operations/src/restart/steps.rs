@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use diagnosis::view::Target;
 use engine::{Failure, Step, StepId, StepText, refuse};
 
-use node::view::RuntimeState;
+use member_manager::view::RuntimeState;
 use planner::{Refusal, RefusalId};
 
 use super::operation::{Restart, is_running};

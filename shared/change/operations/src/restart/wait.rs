@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use diagnosis::view::ClusterView;
 use engine::{Context, Failure};
-use node::WaitFor;
-use node::view::RuntimeState;
+use member_manager::WaitFor;
+use member_manager::view::RuntimeState;
 
 use crate::nodes::ReachedNode;
 

@@ -17,11 +17,11 @@ use cluster::access::{self, Access, Settings, SourceResult};
 use engine::journal::JOURNAL_FILE;
 use engine::{Backend, Environment, Options};
 use etcd_api::Endpoint;
+use member_manager::{MemberManager, NodeRequest, OpenOutcome};
 use model::{
     AccessReport, HostFacts, LogContent, ProcessObservation, ProcessState, StorageFacts,
     StoredRaftState, Via,
 };
-use node::{MemberManager, NodeRequest, OpenOutcome};
 use tokio::sync::Notify;
 
 use super::World;

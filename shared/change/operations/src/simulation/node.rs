@@ -8,13 +8,13 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use etcd_api::Stream;
 use machine::{CommandOutput, Machine, Metadata, Socket};
-use model::{MemberId, Version};
-use node::quota::{Direction, FileEdit, QuotaChange, QuotaPlan};
-use node::view::{DataView, LockHolder, NodeView, RuntimeState, WalIdentity};
-use node::{
+use member_manager::quota::{Direction, FileEdit, QuotaChange, QuotaPlan};
+use member_manager::view::{DataView, LockHolder, NodeView, RuntimeState, WalIdentity};
+use member_manager::{
     DataAccess, JoinSettings, Leftover, MemberData, MemberDefinition, MemberManager, NodeError,
     NodeStep, RunRecord,
 };
+use model::{MemberId, Version};
 
 use super::Simulator;
 use super::world::{DATA_DIR, MEMBER_DIR, Node, RESTORED_CLUSTER, SEGMENT, wal_header};

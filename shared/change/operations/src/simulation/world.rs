@@ -5,9 +5,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use member_manager::RunRecord;
+use member_manager::view::{LockHolder, WalIdentity};
 use model::{Alarm, ClusterId, EtcdConfig, ListedMember, MemberId};
-use node::RunRecord;
-use node::view::{LockHolder, WalIdentity};
 
 pub const SNAPSHOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/three-members.db");
 pub const DATA_DIR: &str = "/data";

@@ -11,9 +11,9 @@ use async_trait::async_trait;
 use base::shell::quote;
 use diagnosis::blockers::Candidate;
 use engine::{Context, Failure, Operation, StepId};
+use member_manager::view::{NodeView, RuntimeState};
+use member_manager::{JoinSettings, MemberDefinition, RunRecord};
 use model::MemberId;
-use node::view::{NodeView, RuntimeState};
-use node::{JoinSettings, MemberDefinition, RunRecord};
 use planner::{Refusal, RefusalId};
 
 pub(crate) use prepare::{Lock, MoveLeader, Observe, Save};

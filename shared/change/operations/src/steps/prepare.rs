@@ -11,8 +11,8 @@ use engine::journal::{Event, Outcome, Run, load_definition, load_runs};
 use engine::lock::KEY;
 use engine::{Failure, Step, StepId, StepText};
 use jiff::{SignedDuration, Timestamp};
+use member_manager::{MemberDefinition, MemberManager, NodeStep};
 use model::MemberId;
-use node::{MemberDefinition, MemberManager, NodeStep};
 
 use super::{ClusterOperation, MemberOperation};
 

@@ -10,9 +10,9 @@ use async_trait::async_trait;
 use diagnosis::view::ClusterView;
 use engine::journal::Event;
 use engine::{Context, Failure, Step, StepId, StepText};
+use member_manager::view::{NodeView, RuntimeState};
+use member_manager::{MemberManager, NodeStep};
 use model::{Alarm, AlarmKind, MemberId};
-use node::view::{NodeView, RuntimeState};
-use node::{MemberManager, NodeStep};
 
 use super::{ClusterOperation, MemberOperation};
 

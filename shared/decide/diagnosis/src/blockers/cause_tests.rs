@@ -16,7 +16,7 @@ use crate::testing::{
 use crate::view::{ClusterView, Target};
 
 fn recorded_log(name: &str) -> String {
-    let logs = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/fixtures/logs");
+    let logs = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/fixtures/logs");
     std::fs::read_to_string(format!("{logs}/{name}.log")).unwrap()
 }
 

@@ -25,7 +25,7 @@ fn a_command_is_found_inside_other_commands() {
 #[test]
 fn the_cited_tests_exist_and_the_reference_has_the_counts() {
     let read = |path: &str| {
-        std::fs::read_to_string(format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+        std::fs::read_to_string(format!("{}/../../../{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
     };
     let (mut run, mut checked, mut seen) = (0, 0, BTreeSet::new());
     for (command, basis) in rows() {

@@ -28,7 +28,7 @@ fn logs_under(directory: &Path) -> Vec<PathBuf> {
 fn no_failed_member_becomes_sound_without_one_signature() {
     let full_catalogue = catalogue().unwrap();
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let recorded = logs_under(&root.join("../../tests/fixtures/logs"));
+    let recorded = logs_under(&root.join("../../../tests/fixtures/logs"));
     let mut by_signature: BTreeMap<String, Vec<PathBuf>> = BTreeMap::new();
     let mut failed = 0;
     for path in recorded

@@ -11,13 +11,13 @@ use crate::catalogue::Catalogue;
 pub fn catalogue_markdown(catalogue: &Catalogue) -> Vec<(String, String)> {
     let mut index = String::from(
         "# Catalogue of log signatures\n\nWritten by `cargo xtask docs` from \
-         `shared/etcd-logs/src/catalogue/`; do not edit. [How they are matched](../log-signatures.md).\n\n\
+         `shared/formats/etcd-logs/src/catalogue/`; do not edit. [How they are matched](../log-signatures.md).\n\n\
          | signature | severity | what it is |\n|---|---|---|\n",
     );
     let mut pages = Vec::new();
     for (file, group) in catalogue.groups() {
         let mut page = format!(
-            "# {}. {}\n\nWritten by `cargo xtask docs` from `shared/etcd-logs/src/catalogue/{file}.yaml`; \
+            "# {}. {}\n\nWritten by `cargo xtask docs` from `shared/formats/etcd-logs/src/catalogue/{file}.yaml`; \
              do not edit.\n",
             group.letter, group.title
         );

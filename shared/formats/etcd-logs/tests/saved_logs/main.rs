@@ -24,7 +24,7 @@ use etcd_logs::{
 fn captured(name: &str) -> String {
     let root = env!("CARGO_MANIFEST_DIR");
     let log = std::fs::read_to_string(format!(
-        "{root}/../../tests/fixtures/logs/captured/{name}.log"
+        "{root}/../../../tests/fixtures/logs/captured/{name}.log"
     ))
     .unwrap();
     format!("{}\n", log.trim_end())

@@ -9,7 +9,7 @@ use crate::fuzzed::TARGETS;
 
 #[test]
 fn every_fuzz_target_passes_on_its_corpus() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
     for (name, target) in TARGETS {
         for folder in [
             root.join("fuzz/corpus").join(name),

@@ -8,10 +8,10 @@
 mod corpus;
 mod fuzzed;
 #[allow(dead_code, reason = "the reader's own tests use more of it")]
-#[path = "../../../etcd-files/tests/pages/member.rs"]
+#[path = "../../../../formats/etcd-files/tests/pages/member.rs"]
 mod member;
 mod next;
 mod printable;
 #[allow(dead_code, reason = "the reader's own tests use more of it")]
-#[path = "../../../etcd-files/tests/pages/writer.rs"]
+#[path = "../../../../formats/etcd-files/tests/pages/writer.rs"]
 mod writer;

@@ -5,7 +5,7 @@
 use diagnosis::view::Target;
 use etcd_api::Endpoint;
 use jiff::Timestamp;
-use node::view::OwnCertificate;
+use member_manager::view::OwnCertificate;
 use planner::RefusalId;
 use rustls::CertificateError::{
     BadSignature, UnknownIssuer, UnsupportedSignatureAlgorithmForPublicKeyContext,

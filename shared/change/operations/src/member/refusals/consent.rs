@@ -6,8 +6,8 @@ use base::human::pluralize;
 use base::shell::quote;
 use diagnosis::view::Responder;
 use engine::Options;
+use member_manager::view::WalIdentity;
 use model::ClusterId;
-use node::view::WalIdentity;
 use planner::{Choice, Refusal, RefusalId};
 use recovery::supersedes;
 

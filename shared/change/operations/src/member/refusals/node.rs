@@ -4,8 +4,8 @@
 
 use diagnosis::blockers::Candidate;
 use engine::Options;
+use member_manager::view::LockHolder;
 use model::releases::{flag_removed_in, minimum_before_upgrade_to};
-use node::view::LockHolder;
 use planner::{Refusal, RefusalId};
 
 use crate::abandon::lock_file_refusal;

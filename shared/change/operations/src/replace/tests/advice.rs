@@ -11,10 +11,10 @@ use Role::{Learner, Removed, Voter};
 use diagnosis::rules::assess;
 use diagnosis::testing::{self as build, answered};
 use engine::target;
+use member_manager::view::RuntimeState;
 use model::{
     ClusterId, ListSource, ListedMember, Observation, Probe, ProbeErrorKind, ProcessState,
 };
-use node::view::RuntimeState;
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Tests the refusal of a member whose certificate file is invalid.
 
+use member_manager::view::OwnCertificate;
 use model::CertificateFacts;
-use node::view::OwnCertificate;
 
 use super::fixtures::{crash_loop_state, options};
 use crate::member::refusals;

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use engine::Options;
 use jiff::Timestamp;
+use member_manager::view::{DataView, NodeView, NodeWording, RuntimeState, WalIdentity};
 use model::{
     AccessReport, ClusterId, EtcdConfig, HashKv, ListSource, ListedMember, MemberId,
     MemberObservation, OBSERVATION_SCHEMA, Observation, Probe, ProbeErrorKind, ReadProbe,
     ResponseHeader, Status, Version, Via,
 };
-use node::view::{DataView, NodeView, NodeWording, RuntimeState, WalIdentity};
 
 use crate::member::state::{Target, TargetState};
 

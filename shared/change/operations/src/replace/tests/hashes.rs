@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use member_manager::view::{RuntimeState, WalIdentity};
 use model::{HashKv, MemberObservation, Probe, ProbeErrorKind, REVISION_BUMP};
-use node::view::{RuntimeState, WalIdentity};
 use planner::RefusalId;
 
 use super::fixtures::{

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use engine::journal::Run;
 use engine::{Context, Kind, Plan, StepId, stamp};
+use member_manager::MemberDefinition;
+use member_manager::view::{AsideView, DataView, RuntimeState, WalIdentity};
 use model::{Alarm, AlarmKind, Probe, ProbeErrorKind};
-use node::MemberDefinition;
-use node::view::{AsideView, DataView, RuntimeState, WalIdentity};
 
 use super::fixtures::{CLUSTER, crash_loop_state, dead, healthy, id, options, state};
 use crate::member::state::{TargetState, UnfinishedRun};

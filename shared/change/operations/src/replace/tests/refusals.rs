@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use cluster::access::process_from_inspect;
 use engine::Options;
+use member_manager::RunRecord;
+use member_manager::view::{AsideView, LockHolder, Obstacle, RuntimeState, WalIdentity};
 use model::{
     Alarm, AlarmKind, EtcdConfig, HashKv, ListSource, ListedMember, MemberObservation, Probe,
     ProbeErrorKind, ProcessObservation, Version,
 };
-use node::RunRecord;
-use node::view::{AsideView, LockHolder, Obstacle, RuntimeState, WalIdentity};
 use planner::RefusalId;
 
 use super::fixtures::{

@@ -2,7 +2,7 @@
 //! Tests how a member's list entry and process are classified at the start of a replacement.
 
 use engine::StepId;
-use node::view::{RuntimeState, WalIdentity};
+use member_manager::view::{RuntimeState, WalIdentity};
 
 use super::fixtures::{CLUSTER, crash_loop_state, dead, healthy, id, listed, options, state};
 use crate::member::state::{EntryState, ProcessState};

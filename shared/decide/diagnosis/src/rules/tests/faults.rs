@@ -17,7 +17,7 @@ const VERSIONS: &[&str] = &["3.4.23", "3.5.16"];
 /// The end of a recorded log, as an engine gives it.
 fn recorded(version: &str, name: &str) -> Vec<String> {
     let path = format!(
-        "{}/../../tests/fixtures/logs/{version}/{name}.log",
+        "{}/../../../tests/fixtures/logs/{version}/{name}.log",
         env!("CARGO_MANIFEST_DIR")
     );
     let text = std::fs::read(&path).unwrap_or_else(|e| panic!("{path}: {e}"));

@@ -362,7 +362,7 @@ fn a_pod_without_an_exit_code_is_called_killed_only_if_its_log_just_ends() {
         let json = serde_json::to_string(&findings).unwrap();
         json.contains("probably killed")
     };
-    let log = include_str!("../../../../../tests/fixtures/logs/3.5.16/one-down.log");
+    let log = include_str!("../../../../../../tests/fixtures/logs/3.5.16/one-down.log");
     let lines = Vec::from_iter(log.lines());
     let before = |text: &str| &lines[..lines.iter().rposition(|it| it.contains(text)).unwrap()];
     let serving = before("received signal");

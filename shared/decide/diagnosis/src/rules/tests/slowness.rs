@@ -14,7 +14,7 @@ use crate::testing::*;
 
 fn recorded(name: &str) -> Observation {
     let path = format!(
-        "{}/../../tests/fixtures/slow/{name}.json",
+        "{}/../../../tests/fixtures/slow/{name}.json",
         env!("CARGO_MANIFEST_DIR")
     );
     serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap()

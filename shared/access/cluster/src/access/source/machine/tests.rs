@@ -175,7 +175,7 @@ async fn a_crashing_static_pod_is_reported_with_its_own_newest_log() {
 
 #[tokio::test]
 async fn a_crash_is_reported_until_the_next_start_has_a_result() {
-    let recorded = include_str!("../../../../../../tests/fixtures/logs/3.5.16/multiref.log");
+    let recorded = include_str!("../../../../../../../tests/fixtures/logs/3.5.16/multiref.log");
     let (start, _) = recorded.split_once("panic: freepages").unwrap();
     let ready = r#"{"level":"info","ts":"2026-11-22T11:00:00Z","caller":"embed/serve.go:1","msg":"ready to serve client requests"}"#;
     let serving = format!("{start}{ready}\n");
