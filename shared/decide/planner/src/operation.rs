@@ -16,6 +16,10 @@ pub enum Operation {
     Restart {
         members: Vec<String>,
     },
+    /// Ends the process of a member that does not serve, and keeps its supervisor from starting it.
+    Stop {
+        member: String,
+    },
     /// Replaces a member, finishes its join or promotes it.
     #[serde(rename = "node")]
     Replace {
@@ -40,6 +44,7 @@ impl Operation {
             Self::Restart { members } => {
                 format!("restart {}", join(members.iter().map(String::as_str)))
             }
+            Self::Stop { member } => format!("stop {}", quote(member)),
             Self::Replace {
                 member,
                 also_remove,

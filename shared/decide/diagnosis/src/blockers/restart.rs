@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The reasons to refuse the start or the restart of a member.
+//! The reasons to refuse the start, the stop or the restart of a member.
 
-use model::MemberId;
+use model::{MemberId, ProcessState};
 use planner::{Activity, Choice, Doubt, Hazard, Refusal, RefusalId, StartSafety};
 
 use super::{Candidate, quorum};
@@ -57,6 +57,58 @@ impl ClusterView<'_> {
         })
     }
 
+    /// Refuses a stop that could cost a quorum or data, or for which there is no reason.
+    pub fn stop_refusal(&self, member: &MemberView<'_>) -> Option<Refusal> {
+        use RefusalId::{DataInUse, QuorumWouldBeLost, TargetHealthy};
+        let (safety, activity) = (self.start_safety(member), self.activity(member));
+        let is_failing = matches!(activity, Activity::Restarting | Activity::Stopped);
+        let may_run = !member.is_down() && activity != Activity::Paused;
+        let is_spare = self.needs_no_unhealthy_voter();
+        let takes_part = self.responding_members().any(|peer| {
+            peer.leader() == Some(member.id()) || peer.observed.reports_connection_to(member.id())
+        });
+        let (id, why) = if member.health.is_healthy() {
+            (TargetHealthy, "it is healthy")
+        } else if member.answers_as_listed {
+            (TargetHealthy, "it responds as a member of this cluster")
+        } else if member.displaced_database().is_some() {
+            (
+                DataInUse,
+                "its data was deleted or moved, and only its process still has it",
+            )
+        // A crash loop connects to its peers for a moment at each start.
+        } else if may_run && takes_part && !(is_failing && is_spare) {
+            (
+                TargetHealthy,
+                "the other members report that it takes part in the cluster",
+            )
+        } else if is_failing || safety.must_stay_stopped() {
+            return None;
+        } else if safety.hazard().is_none() {
+            (TargetHealthy, "nothing shows that it endangers the cluster")
+        } else if may_run && (member.observed.answered() || member.listed().is_none()) {
+            (
+                QuorumWouldBeLost,
+                "it may serve the clients of another cluster",
+            )
+        } else if may_run && !is_spare {
+            (QuorumWouldBeLost, "a quorum may depend on it")
+        } else {
+            return None;
+        };
+        let sentence = format!("{} must not be stopped: {why}", member.label());
+        let remedy = "Check that you named the right member, and follow the health report's plan.";
+        let mut refusal = Refusal::new(id, sentence, remedy);
+        // The overrides of these ids belong to `node`.
+        refusal.override_flag = None;
+        Some(refusal.with_commands([self.commands().health_command()]))
+    }
+
+    /// Whether the healthy voters are a quorum, or the quorum is certainly lost anyway.
+    fn needs_no_unhealthy_voter(&self) -> bool {
+        self.quorum.healthy_voters >= self.quorum.quorum || self.quorum_is_lost()
+    }
+
     /// Refuses to interrupt a running member if the cluster may need it.
     pub fn interruption_blocker(&self, member: &MemberView<'_>) -> Option<Refusal> {
         let everyone = Candidate::new(self.clone(), Target::default());
@@ -75,10 +127,7 @@ impl ClusterView<'_> {
         let others = self.voters().filter(|it| it.id() != id);
         let down = labels(others.filter(|it| !it.health.is_healthy()));
         let is_healthy = self.member(id).is_some_and(|it| it.health.is_healthy());
-        // Restarting an unhealthy member is safe if the quorum holds without it, or is certainly lost anyway.
-        let cannot_break_quorum =
-            self.quorum.healthy_voters >= self.quorum.quorum || self.quorum_is_lost();
-        if down.is_empty() || (!is_healthy && cannot_break_quorum) {
+        if down.is_empty() || (!is_healthy && self.needs_no_unhealthy_voter()) {
             return self.access_refusal();
         }
         let sentence = format!(
