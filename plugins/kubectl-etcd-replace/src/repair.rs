@@ -19,7 +19,9 @@ use engine::output::{self, Format};
 use engine::{Environment, Options, RepairProgress, Report, command};
 use health_report::{ReportOptions, render_plan, verdict_line};
 use operations::repair::{Performed, perform};
-use planner::{Action, Command, Operation, Plan, Refusal, RefusalId, Remedy, StepKind};
+use planner::{
+    Action, Choice, Command, Need, Operation, Plan, Refusal, RefusalId, Remedy, Step, StepKind,
+};
 use serde_json::json;
 
 use crate::args::{environment, parse_access_flags};
@@ -78,7 +80,9 @@ impl Repair {
         if self.format == Format::Text {
             self.print_state(&assessment);
         }
-        self.environment.printer.note("This dry run changed nothing. To carry it out, run the same command without `--dry-run`.");
+        self.environment
+            .printer
+            .note("This dry run changed nothing. To carry it out, run the same command without `--dry-run`.");
         self.end(&assessment, Ending::Planned)
     }
 
@@ -156,10 +160,17 @@ impl Repair {
             let election_wait = recheck::election_wait(&observation);
             let mut assessment = assess(observation);
             let is_stuck = assessment.verdict > Verdict::Warning
-                && assessment.plan.steps.first().is_none_or(|it| {
-                    it.kind == StepKind::Manual
-                        || (it.kind == StepKind::Decision && !it.starts.is_empty())
-                });
+                && (assessment
+                    .plan
+                    .steps
+                    .first()
+                    .is_none_or(|step| step.kind == StepKind::Manual)
+                    || assessment
+                        .plan
+                        .steps
+                        .iter()
+                        .take_while(|step| step.kind == StepKind::Decision)
+                        .any(|step| !step.starts.is_empty()));
             if let Some(pause) = pauses
                 .next()
                 .filter(|_| is_stuck || election_wait.is_some())
@@ -398,28 +409,47 @@ fn step_after(refusals: &[Refusal], refused: Command) -> (StepKind, Remedy) {
             RefusalId::MembersIntact | RefusalId::StartUnsafe
         )
     {
-        let remedy = Remedy::new(
-            format!(
-                "The files were read, with this result: {}.",
-                refusal.sentence
-            ),
-            refusal.commands.clone(),
-        );
+        let remedy = refusal.to_remedy();
         if remedy.is_automatic() {
             return (StepKind::Automatic, remedy);
         }
     }
-    let ids = Vec::from_iter(refusals.iter().map(|it| it.id.as_str())).join(", ");
-    let text = format!(
-        "This command was refused ({ids}). Do what its refusal says. Any flag belongs to this command, and not to `repair`."
-    );
-    (StepKind::Decision, Remedy::new(text, [refused]))
+    let Some(refusal) = refusals.iter().find(|refusal| !refusal.overridden) else {
+        return (
+            StepKind::Decision,
+            Remedy::new(Need::Attention, [], "Run this command yourself.", [refused]),
+        );
+    };
+    let mut remedy = refusal.to_remedy();
+    // `repair` takes no override, so the step shows the command that does.
+    if let Some(flag) = refusal
+        .override_flag
+        .as_ref()
+        .filter(|_| remedy.choices.is_empty())
+    {
+        let own = Choice::new("Do that.", remedy.commands.clone());
+        remedy = remedy.with_choices([
+            own,
+            Choice::new(
+                format!("Continue although {}.", refusal.id.title()),
+                [refused.overriding(flag)],
+            ),
+        ]);
+    } else if remedy.commands.is_empty() {
+        remedy.commands.push(refused);
+    }
+    (StepKind::Decision, remedy)
 }
 
 /// Also drops the later steps, which assumed that the first would run as planned.
 fn replace_first_step(plan: &mut Plan, kind: StepKind, remedy: Remedy) {
-    plan.steps.truncate(1);
-    if let Some(step) = plan.steps.first_mut() {
-        (step.kind, step.remedy) = (kind, remedy);
-    }
+    let first = plan.steps.drain(..).next();
+    plan.steps.extend(first.into_iter().flat_map(|step| {
+        Step {
+            kind,
+            remedy: remedy.clone(),
+            ..step
+        }
+        .split()
+    }));
 }

@@ -39,7 +39,11 @@ fn refusal_for_candidate(
         let what = format!("is managed by {owner}, so this tool does not change it");
         // A blocker, such as a lost quorum, makes that procedure unsafe too, so it is reported instead.
         let Some(blocker) = candidate.blockers().into_iter().next() else {
-            return Some(refusal(&what, &procedure.text).with_commands(procedure.commands));
+            return Some(Refusal::from_remedy(
+                RefusalId::NotOursToChange,
+                format!("member {name} {what}"),
+                procedure,
+            ));
         };
         let (why, advice) = (&blocker.sentence, &blocker.remedy);
         let remedy = format!("Do not replace it by hand either: {why}. {advice}");

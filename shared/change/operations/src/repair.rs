@@ -8,7 +8,7 @@ use engine::interrupt::cancel_on_interrupt;
 use engine::journal::Run;
 use engine::output::{self, Format};
 use engine::{Environment, Plan, Report};
-use planner::{Command, Operation, Refusal, Remedy};
+use planner::{Command, Need, Operation, Refusal, Remedy};
 
 use crate::defrag::Defrag;
 use crate::recover::{Choices, Recovery};
@@ -99,6 +99,8 @@ async fn recover(environment: Environment, format: Format) -> Result<Performed, 
     if let Some(reason) = recovery.reason_to_ask() {
         let text = format!("{reason} This command shows the plan, and asks for confirmation.");
         return Ok(Performed::NeedsDecision(Remedy::new(
+            Need::Quorum,
+            [],
             text,
             [Command::consent("recover", &options.access_flags)],
         )));

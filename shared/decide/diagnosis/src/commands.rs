@@ -6,6 +6,7 @@
 
 use std::path::Path;
 
+use base::plugin::Plugin;
 use base::shell::quote;
 use model::releases::ETCDCTL_API_VARIABLE;
 use model::url::bracket_ipv6;
@@ -40,7 +41,16 @@ pub struct Commands<'a>(pub &'a Observation);
 
 impl Commands<'_> {
     pub fn health_command(&self) -> Command {
-        Command::check(self.with_access_flags("kubectl etcd-health"))
+        self.health_with(&[])
+    }
+
+    /// Returns the health check with further flags, which are quoted for a shell.
+    pub(crate) fn health_with(&self, flags: &[String]) -> Command {
+        Command::check(Plugin::Health.line_with("", &[&self.0.access.flags, flags].concat()))
+    }
+
+    pub(crate) fn top_command(&self) -> Command {
+        Command::read(Plugin::Health.line_with("top", &self.0.access.flags))
     }
 
     pub fn defrag_command(&self) -> Command {
@@ -48,12 +58,12 @@ impl Commands<'_> {
     }
 
     pub fn repair_command(&self) -> String {
-        self.with_access_flags("kubectl etcd-replace repair")
+        Plugin::Replace.line_with("repair", &self.0.access.flags)
     }
 
     /// Builds our `snapshot` command. Drops `--via api-exec`, because that method cannot send a snapshot.
     pub(crate) fn snapshot_command(&self) -> Command {
-        Command::read(self.without_via("kubectl etcd-replace snapshot", Via::ApiExec))
+        Command::read(Plugin::Replace.line_with("snapshot", &self.flags_without(Via::ApiExec)))
     }
 
     /// Returns the health check to run next. It switches to ssh if the current access method showed no etcd
@@ -68,20 +78,9 @@ impl Commands<'_> {
         }
     }
 
-    /// Appends the access flags in use, such as `--ssh`, to a plugin command.
-    pub(crate) fn with_access_flags(&self, command: &str) -> String {
-        let mut words = vec![command.to_owned()];
-        words.extend(self.0.access.flags.iter().cloned());
-        base::shell::for_user_shell(&words.join(" "))
-    }
-
-    /// Like `with_access_flags`, for a command that must not be forced to use the access method `via`.
-    pub(crate) fn without_via(&self, command: &str, via: Via) -> String {
-        base::shell::for_user_shell(
-            &[vec![command.to_owned()], self.flags_without(via)]
-                .concat()
-                .join(" "),
-        )
+    /// Returns the access flags with `flag`, which selects another access method.
+    pub(crate) fn flags_switched_to(&self, flag: &str) -> Vec<String> {
+        [self.flags_without(self.0.access.via), vec![flag.to_owned()]].concat()
     }
 
     fn flags_without(&self, via: Via) -> Vec<String> {
@@ -94,20 +93,14 @@ impl Commands<'_> {
         kubectl_with(&self.0.access.flags, words)
     }
 
-    /// Builds a plugin command that reaches the nodes over ssh. It is valid as printed: the tool
+    /// Returns the flags that reach the nodes over ssh. They are valid as printed: the tool
     /// fills in each address, and ssh chooses the user.
-    pub(crate) fn over_ssh(&self, command: &str) -> String {
-        base::shell::for_user_shell(&format!("{command} {}", self.ssh_flags().join(" ")))
-    }
-
     pub(crate) fn ssh_flags(&self) -> Vec<String> {
-        let mut flags = self.flags_without(self.0.access.via);
-        flags.push("--ssh '{address}'".to_owned());
-        flags
+        self.flags_switched_to("--ssh '{address}'")
     }
 
     pub fn health_over_ssh(&self) -> Command {
-        Command::check(self.over_ssh("kubectl etcd-health"))
+        Command::check(Plugin::Health.line_with("", &self.ssh_flags()))
     }
 
     /// Builds `command` as root on `node`, over ssh unless `node` is `None` or access is local.
@@ -279,7 +272,7 @@ impl Commands<'_> {
         Command::read(match process.kind {
             ProcessKind::DockerContainer => self.on_container(process, "inspect"),
             ProcessKind::Pod if self.is_from_node(process) => {
-                self.on_node_of(process, "crictl ps --all --name etcd")
+                self.on_node_of(process, "pgrep -ax etcd")
             }
             ProcessKind::Pod => {
                 let (namespace, pod) = split_pod_name(&process.name);
@@ -417,7 +410,7 @@ impl Commands<'_> {
             }
             _ => commands.push(self.local_etcdctl(member, &format!("snapshot save {output}"))),
         }
-        commands.push(format!("kubectl etcd-health db {output}"));
+        commands.push(Plugin::Health.line(&format!("db {output}")));
         commands
     }
 

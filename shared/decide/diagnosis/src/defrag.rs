@@ -4,11 +4,12 @@
 
 use std::time::Duration;
 
+use base::plugin::Plugin;
 use model::releases::{
     DEFRAG_CORRUPTS_DATA, DEFRAG_RACES_SNAPSHOT, INCONSISTENT_AFTER_DEFRAG_CRASH,
 };
 use model::{AlarmKind, Distribution};
-use planner::{Refusal, RefusalId};
+use planner::{Need, Refusal, RefusalId};
 
 use crate::blockers::{Candidate, quorum};
 use crate::rules::{is_fragmented, is_near_quota, is_quota_guessed, may_shrink, quota_bytes};
@@ -133,21 +134,21 @@ impl ClusterView<'_> {
             "the learner {} has used over 90% of its quota, and etcd cannot defragment a learner",
             learner.label()
         );
-        let (remedy, commands) = match self.try_remove_command(learner)? {
-            Ok(command) => (
-                "Remove it, and then defragment. It has no vote, and it can join again afterwards."
-                    .to_owned(),
-                vec![command, self.commands().defrag_command()],
-            ),
-            Err(blocker) => (
-                format!(
-                    "It must be removed first, but {}. {}",
-                    blocker.sentence, blocker.remedy
-                ),
-                blocker.commands,
-            ),
-        };
-        Some(Refusal::new(RefusalId::LearnerFull, sentence, remedy).with_commands(commands))
+        Some(match self.try_remove_command(learner)? {
+            Ok(command) => Refusal::new(
+                RefusalId::LearnerFull,
+                sentence,
+                "Remove it and then defragment, after which it can join again.",
+            )
+            .with_commands([command, self.commands().defrag_command()]),
+            Err(blocker) => {
+                let sentence = format!(
+                    "{sentence}; it must be removed first, but {}",
+                    blocker.sentence
+                );
+                Refusal::from_remedy(RefusalId::LearnerFull, sentence, blocker.to_remedy())
+            }
+        })
     }
 
     /// Warns of members that stay too large: learners, and those whose live data nears the quota.
@@ -184,7 +185,7 @@ impl ClusterView<'_> {
                 RefusalId::QuorumLost
             };
             let sentence = "the database is full, and not every member is running";
-            return vec![Refusal::new(id, sentence, remedy.text).with_commands(remedy.commands)];
+            return vec![Refusal::from_remedy(id, sentence, remedy)];
         }
         // Reuse a replacement's checks of quorum and data. The empty target excludes no member.
         let candidate = Candidate::new(self.clone(), Target::default());
@@ -223,7 +224,8 @@ impl ClusterView<'_> {
         if !displaced.is_empty() {
             let sentence =
                 format!("the data of {displaced} was deleted or moved while etcd was running");
-            let remedy = "Do not restart any member. Save a snapshot, and replace each affected member first.";
+            let remedy = "Save a snapshot and replace each affected member first, without restarting \
+                          any.";
             refuse(RefusalId::MemberUnhealthy, &sentence, remedy);
         }
         blockers.extend(self.full_learner_refusal());
@@ -258,7 +260,11 @@ impl ClusterView<'_> {
         let fixed = releases.fixed_in(version)?;
         let sentence = format!("{} runs etcd {version}: {risk}", member.label());
         let remedy = format!("Upgrade it to {fixed} or later.{other_remedy}");
-        Some(Refusal::new(RefusalId::DefragDefect, sentence, remedy))
+        Some(Refusal::from_remedy(
+            RefusalId::DefragDefect,
+            sentence,
+            planner::Remedy::new(Need::Attention, [], remedy, []),
+        ))
     }
 
     /// Refuses to rewrite the data of a sole voter. Call it only if no snapshot can be taken.
@@ -268,7 +274,7 @@ impl ClusterView<'_> {
             "the only member has the only copy of the data, and the etcdctl in its pod cannot send a snapshot",
             "Use ssh or a client certificate, or run the command on the node.",
         );
-        let command = self.commands().over_ssh("kubectl etcd-replace defrag");
+        let command = Plugin::Replace.line_with("defrag", &self.commands().ssh_flags());
         (self.quorum.voters == 1).then(|| refusal.with_commands([command]))
     }
 }

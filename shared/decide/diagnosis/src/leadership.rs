@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use base::plugin::Plugin;
 use base::shell::quote;
 use model::{AlarmKind, MetricSample};
 use planner::{Refusal, RefusalId};
@@ -195,8 +196,10 @@ impl<'a> ClusterView<'a> {
 
     fn move_leader_to(&self, member: &MemberView<'_>) -> String {
         let name = quote(&member.cli_name());
-        self.commands()
-            .with_access_flags(&format!("kubectl etcd-replace move-leader {name}"))
+        Plugin::Replace.line_with(
+            &format!("move-leader {name}"),
+            &self.observation.access.flags,
+        )
     }
 }
 

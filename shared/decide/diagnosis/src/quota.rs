@@ -5,7 +5,7 @@
 
 use base::human::human_bytes;
 use model::{Contents, Distribution, EtcdConfig, MemberId, ProcessKind, Via};
-use planner::{Command, Refusal, RefusalId, Remedy};
+use planner::{Command, Need, Refusal, RefusalId, Remedy};
 
 use crate::distributions::HasProcedures as _;
 use crate::view::{ClusterView, MemberView, labels};
@@ -220,8 +220,12 @@ impl ClusterView<'_> {
             format_size(member.database_bytes()),
             format_size(member.quota_bytes()?)
         );
-        let Remedy { text, commands, .. } = self.full_quota_remedy("No key was deleted.", contents);
-        Some(Refusal::new(RefusalId::OverQuota, sentence, text).with_commands(commands))
+        let remedy = self.full_quota_remedy("No key was deleted.", contents);
+        let mut refusal = Refusal::from_remedy(RefusalId::OverQuota, sentence, remedy);
+        refusal
+            .remedy
+            .extend(contents.map(|contents| format!("\n{}", contents.text)));
+        Some(refusal)
     }
 
     /// Advises raising the quota and then deleting data. The text starts with `reason`.
@@ -238,14 +242,19 @@ impl ClusterView<'_> {
                 self.commands().defrag_command(),
             ),
         };
-        let cause = contents.map_or_else(String::new, |it| format!(" {}", it.text));
-        let Remedy { text, commands, .. } = self.after_raising_quota(contents);
-        Remedy::new(
-            format!(
-                "{reason}{cause}\n{raise} During the alarm, Kubernetes can neither scale a workload down nor delete an object that has a finalizer.\n{text}"
-            ),
-            [command].into_iter().chain(commands),
-        )
+        let caveat = self
+            .settings_owner()
+            .map(|owner| planner::untested_on(owner.name()));
+        Remedy {
+            caveat,
+            after: vec![self.after_raising_quota(contents)],
+            ..Remedy::new(
+                Need::Maintenance,
+                [],
+                format!("{reason} {raise}"),
+                [command],
+            )
+        }
     }
 
     /// How to keep the new quota from filling up too.
@@ -258,15 +267,20 @@ impl ClusterView<'_> {
             _ => "",
         };
         match contents.filter(|it| !it.delete.is_empty()) {
-            Some(contents) => Remedy::manual(
+            Some(contents) => Remedy::new(
+                Need::Attention,
+                [],
                 format!(
-                    "Next, stop whatever creates those objects. Delete them only if you need none of them.{check}"
+                    "Next, stop whatever creates the objects that fill the database, and delete \
+                         them only if you need none of them.{check}"
                 ),
-                contents.delete.clone(),
+                contents.delete.iter().cloned().map(Command::from),
             ),
-            None => Remedy::manual(
+            None => Remedy::new(
+                Need::Attention,
+                [],
                 "Next, check what fills the database, and delete what you do not need.",
-                [self.commands().with_access_flags("kubectl etcd-health top")],
+                [self.commands().top_command()],
             ),
         }
     }
@@ -324,7 +338,8 @@ impl ClusterView<'_> {
     fn manual_quota_instructions(&self, bytes: u64) -> String {
         let setting = self.observation.procedures().raise_quota(bytes);
         format!(
-            "Raise the quota by hand, one member at a time: {setting}. Then clear any alarm with `defrag`."
+            "Raise the quota by hand, one member at a time: {setting}, and then clear any alarm \
+                 with `defrag`."
         )
     }
 

@@ -4,8 +4,8 @@
 
 use model::{Distribution, ProcessKind, ProcessState, RunState};
 use planner::{
-    Activity, Command, Effect, Member, MemberIndex, OpenRun, Operation, Quorum, Refusal, Remedy,
-    Situation, StepKind, precautions_for_repair,
+    Activity, Command, Doubt, Effect, Hazard, Member, MemberIndex, Need, OpenRun, Operation,
+    Quorum, Refusal, Remedy, Situation, StepKind, precautions_for_repair,
 };
 
 use crate::view::{ClusterView, MemberView};
@@ -18,11 +18,8 @@ impl ClusterView<'_> {
             activity: self.activity(member),
             safety: self.start_safety(member),
             start: self.start_command(member),
-            stop: member
-                .observed
-                .process
-                .as_ref()
-                .and_then(|it| Some(self.commands().stop_command(it)?.into())),
+            stop: self.stop_command(member),
+            settings_repair: self.settings_repair(member),
         });
         let quorum = match self.may_start_members() {
             true => Quorum::Holds {
@@ -58,6 +55,15 @@ impl ClusterView<'_> {
             .into_iter()
             .filter_map(|it| Some((self.index_of(it)?, effect)))
             .collect()
+    }
+
+    pub(crate) fn replacement_effects(
+        &self,
+        member: &MemberView<'_>,
+    ) -> Vec<(MemberIndex, Effect)> {
+        [Effect::Stop, Effect::Start]
+            .map(|effect| self.effects(effect, [member]))
+            .concat()
     }
 
     /// Declares that a procedure cures these members, which also lets every silent member reach them.
@@ -120,6 +126,34 @@ impl ClusterView<'_> {
             .then(|| Command::run(Operation::Restart { members }, &self.node_access(member)))
     }
 
+    /// Returns our `stop` command if it would run, or else the supervisor's own.
+    pub(crate) fn stop_command(&self, member: &MemberView<'_>) -> Option<Command> {
+        if self.restart_command(member).is_some() && self.stop_refusal(member).is_none() {
+            let stop = Operation::Stop {
+                member: member.cli_name(),
+            };
+            return Some(Command::run(stop, &self.node_access(member)));
+        }
+        Some(
+            self.commands()
+                .stop_command(member.observed.process.as_ref()?)?
+                .into(),
+        )
+    }
+
+    /// Says in one sentence how to correct the settings that forbid a start.
+    pub(crate) fn settings_repair(&self, member: &MemberView<'_>) -> Option<String> {
+        let safety = self.start_safety(member);
+        if let Some(Doubt::Settings(why)) = safety.doubt() {
+            return Some(format!(
+                "Remove what must not take effect from the settings of {}, such as force-new-cluster, \
+                 and only then run `systemctl daemon-reload`, because they were not checked: {why}.",
+                member.label()
+            ));
+        }
+        (safety.hazard() == Some(Hazard::ForceFlag)).then(|| member.force_flag_repair())
+    }
+
     /// Returns the command that starts or unpauses the member. It says nothing about whether that is safe.
     pub fn start_command(&self, member: &MemberView<'_>) -> Option<Command> {
         let process = member.observed.process.as_ref()?;
@@ -135,13 +169,17 @@ impl ClusterView<'_> {
     }
 
     /// Puts the planner's precautions before a refusal's advice to repair the member's node.
-    pub fn with_repair_precaution(&self, member: &MemberView<'_>, mut refusal: Refusal) -> Refusal {
-        if let Some(index) = self.index_of(member) {
-            let precautions = precautions_for_repair(&self.situation(), index);
-            refusal.remedy.insert_str(0, &precautions.text);
-            refusal.commands.splice(..0, precautions.commands);
+    pub fn with_repair_precaution(&self, member: &MemberView<'_>, refusal: Refusal) -> Refusal {
+        let precautions = self
+            .index_of(member)
+            .map(|index| precautions_for_repair(&self.situation(), index))
+            .unwrap_or_default();
+        if precautions.is_empty() {
+            return refusal;
         }
-        refusal
+        let mut remedy = refusal.to_remedy();
+        remedy.before.splice(..0, precautions);
+        Refusal::from_remedy(refusal.id, refusal.sentence, remedy)
     }
 
     /// The runs in this machine's journals, and then those that only their locks on the nodes show.
@@ -150,7 +188,14 @@ impl ClusterView<'_> {
             &self.observation.unfinished_runs,
             self.observation.unfinished_recovery(),
         );
-        let resume = |text: String, run| Remedy::new(text, [self.commands().resume_command(run)]);
+        let resume = |text: String, run| {
+            Remedy::new(
+                Need::Attention,
+                [],
+                text,
+                [self.commands().resume_command(run)],
+            )
+        };
         let mut runs = Vec::from_iter(local.iter().map(|run| {
             let title = &run.title;
             let interrupted = resume(
@@ -164,7 +209,12 @@ impl ClusterView<'_> {
                     let text = format!("Wait for {title}, which is still running.");
                     (
                         StepKind::Manual,
-                        Remedy::new(text, [self.commands().health_command()]),
+                        Remedy::new(
+                            Need::Attention,
+                            [],
+                            text,
+                            [self.commands().health_command()],
+                        ),
                     )
                 }
             };
@@ -194,8 +244,8 @@ impl ClusterView<'_> {
                 "A recovery"
             };
             let text = format!(
-                "{what} is not finished. Unless it is still running, resume it on the machine that started it. \
-                 Do not start any member yourself."
+                "{what} is not finished. Unless it is still running, resume it on the \
+                                machine that started it, and do not start any member yourself."
             );
             let (remedy, is_exclusive) = (resume(text, run), member.is_none());
             runs.push(OpenRun {

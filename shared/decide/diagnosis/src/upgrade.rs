@@ -10,6 +10,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use base::human::pluralize;
+use base::plugin::Plugin;
 use model::releases::{flag_removed_in, minimum_before_upgrade_to};
 use model::{EtcdConfig, Version};
 use serde::Serialize;
@@ -108,7 +109,7 @@ pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeR
     if matches!(assessment.verdict, Verdict::Degraded | Verdict::QuorumLost) {
         let title = format!("the cluster is not healthy: {}", assessment.summary);
         let remedy = "A rolling upgrade stops one member at a time, so fix this first.";
-        report.add_blocker(item("unhealthy", title, remedy).with_command("kubectl etcd-health"));
+        report.add_blocker(item("unhealthy", title, remedy).with_command(Plugin::Health.name()));
     }
     check_versions(&mut report, assessment, target);
     check_flags(&mut report, assessment, target);
@@ -120,7 +121,7 @@ pub fn check_cluster(assessment: &Assessment, target: UpgradeTarget) -> UpgradeR
     let title = "v2 content and the stored member lists";
     let remedy =
         "They are only in the data directory. Run this for each member, stopping one at a time:";
-    let command = format!("kubectl etcd-health db DATA_DIR --upgrade-to {target}");
+    let command = Plugin::Health.line(&format!("db DATA_DIR --upgrade-to {target}"));
     report
         .not_checked
         .push(item("v2-store", title, remedy).with_command(command));
@@ -138,7 +139,7 @@ fn check_versions(report: &mut UpgradeReport, assessment: &Assessment, target: U
     if assessment.verdict == Verdict::Unknown || lacks_a_version {
         let remedy = "At least one member did not respond. Find out why:";
         let unknown = item("versions", "the version of every member", remedy);
-        report.add_inconclusive(unknown.with_command("kubectl etcd-health"));
+        report.add_inconclusive(unknown.with_command(Plugin::Health.name()));
     }
     for (version, members) in versions {
         let Some(version) = version else { continue };
@@ -202,7 +203,10 @@ fn check_flags(report: &mut UpgradeReport, assessment: &Assessment, target: Upgr
     if !without_flags.is_empty() {
         let title = format!("the flags of {}", without_flags.join(", "));
         let remedy = "This access method cannot see them. Run this on each node:";
-        let command = format!("sudo kubectl etcd-health --via local --upgrade-to {target}");
+        let command = format!(
+            "sudo {}",
+            Plugin::Health.line(&format!("--via local --upgrade-to {target}"))
+        );
         let unseen = item("flags", title, remedy).with_command(command);
         report.not_checked.push(unseen);
     }
@@ -222,7 +226,8 @@ pub fn check_data_directory(data: &DataDirectory, target: UpgradeTarget) -> Upgr
     if data.is_damaged {
         let remedy = "Repair or replace the member first. For details, run:";
         let command = format!(
-            "kubectl etcd-health db {}",
+            "{} {}",
+            Plugin::Health.line("db"),
             base::shell::quote_for_user(&data.path)
         );
         report.add_blocker(item("damaged", "the files are damaged", remedy).with_command(command));
@@ -257,7 +262,7 @@ pub fn check_data_directory(data: &DataDirectory, target: UpgradeTarget) -> Upgr
         "the patch release ({} or later is required), the flags and the other members",
         target.minimum
     );
-    let command = format!("kubectl etcd-health --upgrade-to {target}");
+    let command = Plugin::Health.line(&format!("--upgrade-to {target}"));
     let cluster = item("cluster", title, "Check the running cluster:").with_command(command);
     report.not_checked.push(cluster);
     report

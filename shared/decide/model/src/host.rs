@@ -2,6 +2,7 @@
 
 //! The facts that can only be read on a member's machine, with `--ssh` or `--via local`.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,9 @@ pub struct HostFacts {
     pub empty_certificates: Vec<String>,
     /// The files in which the machine's own address is configured.
     pub settings_files: Vec<String>,
+    /// Where each of etcd's flags is set.
+    #[serde(skip)]
+    pub setting_places: BTreeMap<String, Vec<Place>>,
     /// The name of the systemd unit that runs etcd. If a program such as k3s or k0s manages etcd, this is
     /// that program's unit.
     pub unit: Option<String>,
@@ -51,6 +55,19 @@ pub struct HostFacts {
     pub moved_manifests: Vec<MovedManifest>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server: Option<ServerFacts>,
+}
+
+/// A line of a file on a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Place {
+    pub path: String,
+    pub line: usize,
+}
+
+impl std::fmt::Display for Place {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "line {} of {:?}", self.line, self.path)
+    }
 }
 
 /// The settings with which an RKE2 or k3s server would start next.

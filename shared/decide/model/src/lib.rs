@@ -28,7 +28,7 @@ pub use contents::Contents;
 pub use distribution::Distribution;
 pub use etcd_config::EtcdConfig;
 pub use host::{
-    CertificateFile, CertificateRole, CgroupDriver, HostAddress, HostFacts, KubeletFacts,
+    CertificateFile, CertificateRole, CgroupDriver, HostAddress, HostFacts, KubeletFacts, Place,
     QuotaPlace, RequestFiles, ServerFacts, SigningFiles,
 };
 pub use id::{ClusterId, MemberId};

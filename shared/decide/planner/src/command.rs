@@ -4,6 +4,7 @@
 
 use std::borrow::Borrow;
 
+use base::plugin::Plugin;
 use serde::{Deserialize, Serialize};
 
 use crate::Operation;
@@ -34,7 +35,7 @@ pub struct Command {
 
 impl Command {
     pub fn run(operation: Operation, access_flags: &[String]) -> Self {
-        let line = plugin_line(&operation.arguments(), access_flags);
+        let line = Plugin::Replace.line_with(&operation.arguments(), access_flags);
         let access_flags = access_flags.to_vec();
         Self {
             action: Action::Run {
@@ -49,7 +50,7 @@ impl Command {
     pub fn consent(arguments: &str, access_flags: &[String]) -> Self {
         Self {
             action: Action::Consent,
-            line: plugin_line(arguments, access_flags),
+            line: Plugin::Replace.line_with(arguments, access_flags),
         }
     }
 
@@ -94,11 +95,6 @@ impl Command {
     pub fn as_str(&self) -> &str {
         &self.line
     }
-}
-
-fn plugin_line(arguments: &str, access_flags: &[String]) -> String {
-    let flags = String::from_iter(access_flags.iter().map(|flag| format!(" {flag}")));
-    base::shell::for_user_shell(&format!("kubectl etcd-replace {arguments}{flags}"))
 }
 
 /// Plain text gets the most cautious meaning: it may change anything, and is never run automatically.

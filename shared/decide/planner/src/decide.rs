@@ -44,7 +44,7 @@ fn starts_restore_quorum(situation: &Situation, proposals: &[Proposal]) -> bool 
     let will_start = |index| {
         let member = &situation[index];
         let mut own = proposals.iter().filter(|it| it.member == Some(index));
-        own.any(|it| matches!(it.need, Need::Start | Need::NodeRepair))
+        own.any(|it| matches!(it.remedy.need, Need::Start | Need::NodeRepair))
             && matches!(
                 member.activity,
                 Activity::Stopped | Activity::Paused | Activity::Restarting
@@ -78,10 +78,8 @@ struct Planner<'p> {
 impl<'p> Planner<'p> {
     fn add_proposal(&mut self, proposal: &'p Proposal) {
         let (situation, remedy) = (self.situation, proposal.remedy.clone());
-        let mut actions = remedy.all_commands().map(crate::Command::action);
-        let needs_lock = matches!(proposal.need, Need::Start | Need::NewData | Need::Quorum)
-            || actions.any(|it| matches!(it, Action::Run { .. } | Action::Consent));
-        drop(actions);
+        let needs_lock = matches!(remedy.need, Need::Start | Need::NewData | Need::Quorum)
+            || remedy.has_operation();
         if let Some(run) = situation
             .open_runs
             .iter()
@@ -93,7 +91,7 @@ impl<'p> Planner<'p> {
 
         let first = self.entries.len();
         let is_critical = proposal.urgency == Urgency::Critical;
-        match (proposal.need, proposal.member) {
+        match (proposal.remedy.need, proposal.member) {
             (Need::Start, Some(member)) => self.start(proposal, member),
             (Need::NodeRepair | Need::DataAccess, Some(member)) => {
                 self.repair_node(proposal, member)
@@ -111,7 +109,12 @@ impl<'p> Planner<'p> {
                 self.push(proposal, Phase::Quorum, remedy).shown = Shown::InFinding
             }
             (Need::Quorum, _) => self.run(proposal, Phase::Quorum, remedy),
-            (Need::DataChoice, _) => {
+            (Need::Access, _) => self.run(proposal, Phase::Access, remedy),
+            // With a quorum, a replacement of the member may make the correction unnecessary.
+            (Need::Settings, _) if !situation.has_quorum() => {
+                self.run(proposal, Phase::Prepare, remedy)
+            }
+            (Need::DataChoice | Need::Settings, _) => {
                 let phase = if is_critical {
                     Phase::ChooseData
                 } else {
@@ -125,7 +128,7 @@ impl<'p> Planner<'p> {
         // The resumed run stops, replaces or starts its member. It cannot repair the node.
         let mut runs = situation.open_runs.iter();
         if runs.any(|it| it.member.is_some() && it.member == proposal.member)
-            && (needs_lock || proposal.need == Need::Attention)
+            && (needs_lock || proposal.remedy.need == Need::Attention)
         {
             let added = self.entries.split_off(first).into_iter();
             let own = added.filter(|it| it.shown != Shown::InPlan);
@@ -211,8 +214,12 @@ impl<'p> Planner<'p> {
     }
 
     fn leave_to_other_step(&mut self, proposal: &'p Proposal, text: &str) {
-        self.push(proposal, Phase::Rest, Remedy::new(text, []))
-            .shown = Shown::InFinding;
+        self.push(
+            proposal,
+            Phase::Rest,
+            Remedy::new(Need::Attention, [], text, []),
+        )
+        .shown = Shown::InFinding;
     }
 
     /// Someone has already decided to add the member, so the plan finishes the join instead of asking.
@@ -229,7 +236,7 @@ impl<'p> Planner<'p> {
         }
         let text = format!(
             "{} To cancel the join instead, run `{}`.",
-            remedy.text,
+            finish.label,
             cancel.commands.join("; ")
         );
         let step = Remedy {
@@ -243,12 +250,17 @@ impl<'p> Planner<'p> {
 
     fn start(&mut self, proposal: &'p Proposal, index: MemberIndex) {
         let (situation, member) = (self.situation, &self.situation[index]);
-        if let Some(repair) = member.safety.settings_repair(&member.name) {
-            let text = format!("Do not start it yet. {repair} Then run the check again.");
+        if let Some(repair) = &member.settings_repair {
+            let text = format!("{repair} Then run the check again.");
+            let phase = if situation.has_quorum() {
+                Phase::RepairNode
+            } else {
+                Phase::Prepare
+            };
             self.push(
                 proposal,
-                Phase::RepairNode,
-                Remedy::new(text, [situation.check_again.clone()]),
+                phase,
+                Remedy::new(Need::Attention, [], text, [situation.check_again.clone()]),
             );
         } else if member.safety.hazard().is_some() {
             self.replace_unsafe(proposal, index, Phase::Replace);
@@ -260,11 +272,12 @@ impl<'p> Planner<'p> {
                 "Start it only as the finding about the quorum says.",
             );
         } else {
-            let text = "No quorum is confirmed, so start it only if the dry run says to start it.";
+            let text = "Compare the members' files before you start it, because no quorum is \
+                        confirmed.";
             self.run(
                 proposal,
                 Phase::Quorum,
-                Remedy::new(text, [situation.compare_files.clone()]),
+                Remedy::new(Need::Quorum, [], text, [situation.compare_files.clone()]),
             );
         }
     }
@@ -284,9 +297,8 @@ impl<'p> Planner<'p> {
             self.guarded(proposal, phase, remedy, &guard);
             return;
         }
-        if let Some(doubt) = member.safety.doubt() {
-            remedy.text +=
-                &format!(" So far, {doubt}, so the command checks that a start is safe.");
+        if member.safety.doubt().is_some() {
+            remedy.text += " The command first checks that a start is safe.";
         }
         self.run(proposal, phase, remedy);
     }
@@ -294,20 +306,19 @@ impl<'p> Planner<'p> {
     /// Keeps a member that must not start stopped, and replaces it.
     fn replace_unsafe(&mut self, proposal: &'p Proposal, index: MemberIndex, phase: Phase) {
         let member = &self.situation[index];
-        let Some(mut precaution) = keep_stopped(member) else {
+        let Some(precaution) = keep_stopped(index, member) else {
             return;
         };
         let mut replacement = proposal.replacement.clone().filter(|_| self.may_start);
         match &mut replacement {
             Some(replacement)
-                if member.activity == Activity::Stopped && phase == Phase::Replace =>
+                if member.activity == Activity::Stopped
+                    && phase == Phase::Replace
+                    && replacement.is_automatic() =>
             {
                 replacement.text = format!("{} {}", precaution.text, replacement.text);
             }
             _ => {
-                precaution
-                    .effects
-                    .extend(precaution.commands.first().map(|_| (index, Effect::Stop)));
                 self.add_precaution(proposal, index, Phase::Contain, precaution);
             }
         }
@@ -315,9 +326,14 @@ impl<'p> Planner<'p> {
             Some(replacement) => self.replace(proposal, phase, replacement),
             None if self.may_start => {}
             None => {
-                let text =
-                    "The dry run compares the members' files, and shows how to restore the quorum.";
-                let remedy = Remedy::new(text, [self.situation.compare_files.clone()]);
+                let text = "Compare the members' files with this dry run, which shows how to restore \
+                            the quorum.";
+                let remedy = Remedy::new(
+                    Need::Quorum,
+                    [],
+                    text,
+                    [self.situation.compare_files.clone()],
+                );
                 self.run(proposal, Phase::Quorum, remedy);
             }
         }
@@ -327,7 +343,7 @@ impl<'p> Planner<'p> {
         let (member, mut remedy) = (&self.situation[index], proposal.remedy.clone());
         remedy.effects.push((index, Effect::Cure));
         let guard = Guard::for_node(self.situation, index, &remedy.effects);
-        if proposal.need == Need::DataAccess {
+        if proposal.remedy.need == Need::DataAccess {
             self.guarded(proposal, Phase::Prepare, remedy, &guard);
             return;
         }
@@ -338,9 +354,7 @@ impl<'p> Planner<'p> {
             && self.may_start
             && member.start.is_some()
             && matches!(member.safety.hazard(), None | Some(Hazard::ForceFlag));
-        if must_be_replaced {
-            remedy.text += " Leave the member stopped.";
-        }
+
         if must_be_replaced || needs_start {
             // The log keeps its error until the next start, so another check would report the same.
             remedy.commands.retain(|it| *it.action() != Action::Check);
@@ -353,7 +367,7 @@ impl<'p> Planner<'p> {
                 proposal,
                 index,
                 Phase::AfterRepair,
-                Remedy::new("Then start the member.", []),
+                Remedy::new(Need::Start, [], "Then start the member.", []),
             );
         }
     }
@@ -413,7 +427,12 @@ impl<'p> Planner<'p> {
             let entry = self.push(
                 proposal,
                 phase,
-                Remedy::new(text, [self.situation.check_again.clone()]),
+                Remedy::new(
+                    Need::Attention,
+                    [],
+                    text,
+                    [self.situation.check_again.clone()],
+                ),
             );
             if guard.needs_other_repair {
                 entry.kind = StepKind::Decision;
@@ -428,7 +447,7 @@ impl<'p> Planner<'p> {
         let condition = guard.condition();
         let entry = self.push(proposal, phase, remedy);
         if let Some(condition) = condition {
-            entry.remedy.text = format!("{condition} {}", entry.remedy.text);
+            entry.remedy = entry.remedy.clone().first(condition);
             entry.kind = StepKind::Decision;
         }
         entry
@@ -443,9 +462,12 @@ impl<'p> Planner<'p> {
     ) {
         let member = &self.situation[index];
         // Leaving a member stopped takes no action, so it must not hold up the plan.
-        let is_warning = member.activity == Activity::Stopped
-            && member.safety.settings_repair(&member.name).is_none();
+        let is_warning = member.activity == Activity::Stopped && member.settings_repair.is_none();
+        let is_automatic = phase == Phase::Contain && remedy.is_automatic();
         let entry = self.push(proposal, phase, remedy);
+        if is_automatic {
+            entry.kind = StepKind::Automatic;
+        }
         (entry.member, entry.is_precaution) = (Some(index), true);
         if is_warning {
             entry.shown = Shown::InFinding;

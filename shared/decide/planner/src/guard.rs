@@ -2,7 +2,9 @@
 
 //! Checks the effects of a repair that the operator carries out. This is the only start check of a plan.
 
-use crate::{Activity, Doubt, Effect, Hazard, Member, MemberIndex, Quorum, Remedy, Situation};
+use crate::{
+    Activity, Doubt, Effect, Hazard, Member, MemberIndex, Need, Quorum, Remedy, Situation,
+};
 
 /// What must happen before a repair.
 #[derive(Default)]
@@ -53,7 +55,10 @@ impl Guard {
             let text = format!(
                 "Stop {name}, because it would start by itself after the repair, and {doubt}."
             );
-            guard.add_precaution(index, Remedy::new(text, [stop]));
+            guard.add_precaution(
+                index,
+                Remedy::new(Need::Attention, [(index, Effect::Stop)], text, [stop]),
+            );
             guard.unchecked.clear();
         }
         guard
@@ -64,10 +69,8 @@ impl Guard {
         if member.safety.must_stay_stopped() {
             self.check_exposure(index, member);
         }
-        if let Some(repair) = member.safety.settings_repair(name) {
-            self.objection = Some(format!(
-                "The repair restarts etcd, which is not safe yet. {repair}"
-            ));
+        if let Some(repair) = member.settings_repair.clone() {
+            self.objection = Some(repair);
         } else if let Some(doubt) = member.safety.doubt() {
             self.add_doubt(member, doubt);
         } else if let Some(hazard) = member.safety.hazard()
@@ -76,8 +79,8 @@ impl Guard {
         {
             self.needs_other_repair = true;
             self.objection = Some(format!(
-                "The usual repair would start {name}, but {hazard}. Correct the fault without starting it, \
-                 or replace that member first."
+                "Correct the fault without starting {name}, or replace that member first, because \
+                 {hazard}."
             ));
         }
     }
@@ -87,22 +90,33 @@ impl Guard {
         if activity == Activity::Serving {
             return;
         }
-        if let Some(precaution) = keep_stopped(member).filter(|_| member.safety.must_stay_stopped())
+        if let Some(precaution) =
+            keep_stopped(index, member).filter(|_| member.safety.must_stay_stopped())
         {
             if precaution.commands.is_empty() && activity == Activity::Silent {
                 self.objection = Some(format!("The repair must wait until {name} is stopped."));
             }
             self.add_precaution(index, precaution);
-        } else if let Some(repair) = member.safety.settings_repair(name) {
+        } else if let Some(repair) = member.settings_repair.clone() {
             // Settings matter only at a start, but this verdict leaves open whether the data fits.
             match (activity, &member.stop) {
-                (Activity::Restarting, Some(stop)) => self.add_precaution(
-                    index,
-                    Remedy::new(format!("{repair} Stop it first."), [stop.clone()]),
-                ),
+                (Activity::Restarting, Some(stop)) => {
+                    let text =
+                        format!("Stop {name}, because it would start by itself after the repair.");
+                    self.add_precaution(
+                        index,
+                        Remedy::new(
+                            Need::Attention,
+                            [(index, Effect::Stop)],
+                            text,
+                            [stop.clone()],
+                        )
+                        .then(repair),
+                    )
+                }
                 (Activity::Restarting, None) => self.objection = Some(repair),
                 (Activity::Stopped | Activity::Paused, _) => {
-                    self.add_precaution(index, Remedy::new(repair, []))
+                    self.add_precaution(index, Remedy::new(Need::Attention, [], repair, []))
                 }
                 _ => self.add_doubt(member, member.safety.doubt().unwrap_or(&Doubt::History)),
             }
@@ -113,12 +127,11 @@ impl Guard {
         }
     }
 
-    fn add_precaution(&mut self, index: MemberIndex, mut precaution: Remedy) {
+    fn add_precaution(&mut self, index: MemberIndex, precaution: Remedy) {
         if self.precautions.iter().any(|(other, _)| *other == index) {
             return;
         }
         if !precaution.commands.is_empty() {
-            precaution.effects.push((index, Effect::Stop));
             self.stopped.push(index);
         }
         self.precautions.push((index, precaution));
@@ -134,21 +147,30 @@ impl Guard {
     pub fn condition(&self) -> Option<String> {
         let (_, doubt) = self.unchecked.first()?;
         let names = Vec::from_iter(self.unchecked.iter().map(|(name, _)| name.as_str())).join(", ");
+        let condition = match self
+            .unchecked
+            .iter()
+            .all(|(_, doubt)| *doubt == Doubt::LogNotCompared)
+        {
+            // Their own files were read, and show no wipe, restore or forced start.
+            true => "the running members were not set back to older data",
+            false => "no member was wiped, restored or forced",
+        };
         Some(format!(
-            "Continue only if no member was wiped, restored or forced, because {doubt}. Otherwise, first keep \
-             {names} from running."
+            "Continue only if {condition}, because {doubt}. Otherwise, first keep {names} from \
+             running."
         ))
     }
 }
 
 /// Says why a member must not start, and stops it if it could. Returns `None` if no hazard is known.
-pub(crate) fn keep_stopped(member: &Member) -> Option<Remedy> {
+pub(crate) fn keep_stopped(index: MemberIndex, member: &Member) -> Option<Remedy> {
     let warning = format!("Do not start {}: {}.", member.name, member.safety.hazard()?);
     if member.activity == Activity::Stopped {
-        return Some(Remedy::new(warning, []));
+        return Some(Remedy::new(Need::Attention, [], warning, []));
     }
     let action = match (&member.stop, member.activity) {
-        (Some(_), Activity::Paused) => "Do not unpause it either. End its process first.",
+        (Some(_), Activity::Paused) => "End its process without unpausing it.",
         (Some(_), _) => "Stop it before you change anything else.",
         (None, Activity::Restarting) => {
             "Keep the kubelet from starting it before you change anything else."
@@ -157,7 +179,10 @@ pub(crate) fn keep_stopped(member: &Member) -> Option<Remedy> {
             "Before you change anything else, keep it from restarting and end its process."
         }
     };
+    let effects = member.stop.iter().map(|_| (index, Effect::Stop));
     Some(Remedy::new(
+        Need::Attention,
+        effects,
         format!("{warning} {action}"),
         member.stop.clone(),
     ))
@@ -182,19 +207,18 @@ fn quorum_objection(situation: &Situation, effects: &[(MemberIndex, Effect)]) ->
     let names = Vec::from_iter(down.iter().map(|(_, member)| member.name.as_str())).join(", ");
     (interrupts && has_no_spare && !gains_voter && !down.is_empty()).then(|| {
         format!(
-            "The repair restarts etcd, which would interrupt the quorum. First bring back {names}."
+            "First bring back {names}, because the repair restarts etcd, which would \
+                          interrupt the quorum."
         )
     })
 }
 
-/// Returns what must precede a refusal's advice to repair a member's node. The text ends with a space.
-pub fn precautions_for_repair(situation: &Situation, member: MemberIndex) -> Remedy {
+/// Returns what must precede a refusal's advice to repair a member's node.
+pub fn precautions_for_repair(situation: &Situation, member: MemberIndex) -> Vec<Remedy> {
     let guard = Guard::new(situation, &[(member, Effect::Cure)]);
-    let precautions = guard.precautions.iter().map(|(_, it)| it);
-    let sentences = precautions
-        .clone()
-        .map(|it| it.text.clone())
-        .chain(guard.condition());
-    let text = String::from_iter(sentences.map(|it| it + " "));
-    Remedy::new(text, precautions.flat_map(|it| it.commands.clone()))
+    let condition = guard
+        .condition()
+        .map(|text| Remedy::new(Need::Attention, [], text, []));
+    let precautions = guard.precautions.into_iter().map(|(_, remedy)| remedy);
+    precautions.chain(condition).collect()
 }

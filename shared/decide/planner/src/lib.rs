@@ -2,13 +2,14 @@
 
 //! Decides what to do about a whole cluster, and in which order.
 //!
-//! Each finding becomes a [`Proposal`]: a typed [`Need`], and the [`Remedy`] that would meet it if nothing else
+//! Each finding becomes a [`Proposal`]: the [`Remedy`] that would meet its typed [`Need`] if nothing else
 //! were wrong. [`plan`] checks the proposals against the [`Situation`], which has each member's
 //! [`StartSafety`], and returns one ordered [`Plan`]. It never reads the text of a remedy or a command.
 
 mod choice;
 mod command;
 mod decide;
+#[doc(hidden)]
 pub mod evidence;
 mod guard;
 mod operation;
@@ -31,7 +32,7 @@ pub use order::Advice;
 pub use proposal::{Need, Proposal, Urgency};
 pub use refusal::Refusal;
 pub use refusal_id::RefusalId;
-pub use remedy::{Effect, Remedy};
+pub use remedy::{Effect, Remedy, untested_on};
 pub use safety::{Doubt, Hazard, StartSafety};
 pub use situation::{Activity, Member, MemberIndex, OpenRun, Quorum, Situation};
 pub use step::{Plan, Step, StepKind};

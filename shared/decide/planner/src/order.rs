@@ -11,6 +11,8 @@ use crate::{
 /// The order of a plan. Within a phase, the steps follow the order of the findings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Phase {
+    /// Every operation needs to log in.
+    Access,
     Resume,
     /// A member that endangers the others is stopped before anything can reconnect it.
     Contain,
@@ -72,8 +74,14 @@ pub(crate) fn assemble(situation: &Situation, mut entries: Vec<Entry<'_>>) -> Ad
         });
         match remedies.iter_mut().find(|(it, _)| *it == proposal.finding) {
             Some(_) if is_repeated => {}
-            Some((_, earlier)) => *earlier = sequence(earlier, entry.remedy.clone(), proposal.need),
-            None => remedies.push((proposal.finding, entry.remedy.clone())),
+            Some((_, earlier)) => {
+                *earlier = sequence(
+                    earlier,
+                    entry.remedy.clone().flattened(),
+                    proposal.remedy.need,
+                )
+            }
+            None => remedies.push((proposal.finding, entry.remedy.clone().flattened())),
         }
     }
 
@@ -95,7 +103,10 @@ pub(crate) fn assemble(situation: &Situation, mut entries: Vec<Entry<'_>>) -> Ad
             .commands
             .retain(|it| *it.action() != Action::Check);
     }
-    let steps = steps.into_iter().map(|(_, step)| step).collect();
+    let steps = steps
+        .into_iter()
+        .flat_map(|(_, step)| step.split())
+        .collect();
     Advice {
         plan: Plan { steps },
         remedies,
@@ -160,11 +171,13 @@ fn add_step(steps: &mut Vec<(Phase, Step)>, phase: Phase, step: Step) {
             && (!changes(&step).is_empty()
                 || (*its_phase == phase
                     && ours.text == theirs.text
-                    && ours.choices == theirs.choices))
+                    && ours.choices == theirs.choices
+                    && ours.after == theirs.after))
     };
     let Some((_, earlier)) = steps.iter_mut().find(is_same) else {
         return steps.push((phase, step));
     };
+    add_new(&mut earlier.remedy.before, step.remedy.before);
     add_new(&mut earlier.findings, step.findings);
     add_new(&mut earlier.members, step.members);
     add_new(&mut earlier.stops, step.stops);

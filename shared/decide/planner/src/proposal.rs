@@ -10,6 +10,10 @@ pub enum Need {
     /// The operator has to look into it.
     #[default]
     Attention,
+    /// etcd rejects this tool, so no operation can run.
+    Access,
+    /// A setting makes the member's next start unsafe.
+    Settings,
     /// The member is stopped or paused, and no other fault is known.
     Start,
     /// A fault of the member's node or settings keeps it from working.
@@ -45,7 +49,7 @@ pub struct Proposal {
     pub finding_id: String,
     pub urgency: Urgency,
     pub member: Option<MemberIndex>,
-    pub need: Need,
+
     pub remedy: Remedy,
     /// How to replace the member. It is set on the main finding of a member that must not be started.
     pub replacement: Option<Remedy>,

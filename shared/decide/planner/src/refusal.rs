@@ -6,8 +6,8 @@ use base::error::ShownError;
 use serde::{Deserialize, Serialize};
 
 use super::{Choice, RefusalId};
-use crate::Command;
 use crate::script::indented;
+use crate::{Command, Need, Remedy};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
@@ -27,6 +27,9 @@ pub struct Refusal {
     pub override_flag: Option<String>,
     /// Whether the operator passed `override_flag` to continue despite the refusal.
     pub overridden: bool,
+    /// The separate actions, if `remedy` joins several.
+    #[serde(skip)]
+    pub actions: Option<Box<Remedy>>,
 }
 
 impl RefusalId {
@@ -63,14 +66,28 @@ impl Refusal {
             choices: Vec::new(),
             override_flag: id.override_flag().map(str::to_owned),
             overridden: false,
+            actions: None,
         }
     }
 
-    /// Returns a line that names the advised commands which no test runs.
-    pub fn caveat(&self) -> Option<String> {
-        let text = format!("{}\n{}", self.remedy, self.steps.join("\n"));
-        let of_choices = self.choices.iter().flat_map(|choice| &choice.commands);
-        crate::evidence::caveat(&text, self.commands.iter().chain(of_choices))
+    pub fn from_remedy(id: RefusalId, sentence: impl Into<String>, remedy: Remedy) -> Self {
+        let flat = remedy.clone().flattened();
+        Self {
+            commands: flat.commands,
+            choices: flat.choices,
+            actions: Some(Box::new(remedy)),
+            ..Self::new(id, sentence, flat.text)
+        }
+    }
+
+    /// Returns what to do instead, for a plan.
+    pub fn to_remedy(&self) -> Remedy {
+        let single = || Remedy {
+            choices: self.choices.clone(),
+            ..Remedy::new(Need::Attention, [], &self.remedy, self.commands.clone())
+        };
+        let remedy = self.actions.as_deref().cloned().unwrap_or_else(single);
+        self.steps.iter().fold(remedy, Remedy::then)
     }
 
     pub fn to_error(&self) -> ShownError {
@@ -87,7 +104,7 @@ impl Refusal {
         for command in self.commands.iter().filter(|_| self.choices.is_empty()) {
             hint += &format!("\n  $ {}", indented(command, "  $ ".len()));
         }
-        hint.extend(self.caveat());
+
         let error = ShownError::refused(format!("{} ({})", self.sentence, self.id)).with_hint(hint);
         match &self.override_flag {
             Some(flag) if self.choices.is_empty() => {
@@ -107,7 +124,11 @@ impl Refusal {
 
     #[must_use]
     pub fn with_commands(mut self, commands: impl IntoIterator<Item = impl Into<Command>>) -> Self {
-        self.commands.extend(commands.into_iter().map(Into::into));
+        let commands: Vec<Command> = commands.into_iter().map(Into::into).collect();
+        if let Some(actions) = &mut self.actions {
+            actions.append_commands(commands.clone());
+        }
+        self.commands.extend(commands);
         self
     }
 

@@ -4,11 +4,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Choice, Command, MemberIndex};
+use crate::{Action, Choice, Command, MemberIndex, Need};
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remedy {
-    /// One or two sentences.
+    /// One action, in one or two sentences.
     pub text: String,
     /// Commands to run, in order, complete with the access flags in use. If there are choices,
     /// these are the commands of the first, so that a reader who ignores `choices` follows only one.
@@ -17,6 +17,16 @@ pub struct Remedy {
     /// Alternatives, of which the operator follows exactly one.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub choices: Vec<Choice>,
+    /// Says that the commands are untested, or need a program that the node lacks.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub caveat: Option<String>,
+    /// The actions around this one. Each becomes a step of its own.
+    #[serde(skip)]
+    pub before: Vec<Self>,
+    #[serde(skip)]
+    pub after: Vec<Self>,
+    #[serde(skip)]
+    pub need: Need,
     /// What following the text and the commands does to the members.
     #[serde(skip)]
     pub effects: Vec<(MemberIndex, Effect)>,
@@ -40,17 +50,96 @@ pub enum Effect {
 }
 
 impl Remedy {
-    pub fn new(text: impl Into<String>, commands: impl IntoIterator<Item = Command>) -> Self {
+    /// `effects` must name every member that the remedy can stop, start or reconnect, because the planner
+    /// checks only those.
+    pub fn new(
+        need: Need,
+        effects: impl IntoIterator<Item = (MemberIndex, Effect)>,
+        text: impl Into<String>,
+        commands: impl IntoIterator<Item = Command>,
+    ) -> Self {
         Self {
             text: text.into(),
             commands: commands.into_iter().collect(),
-            ..Self::default()
+            choices: Vec::new(),
+            caveat: None,
+            before: Vec::new(),
+            after: Vec::new(),
+            need,
+            effects: effects.into_iter().collect(),
+            is_blocked: false,
+            later: None,
         }
     }
 
-    /// Builds a remedy from lines that only the operator runs.
-    pub fn manual(text: impl Into<String>, lines: impl IntoIterator<Item = String>) -> Self {
-        Self::new(text, lines.into_iter().map(Command::from))
+    /// Adds an action that has to precede all others.
+    #[must_use]
+    pub fn first(mut self, text: impl Into<String>) -> Self {
+        self.before.insert(0, Self::new(self.need, [], text, []));
+        self
+    }
+
+    /// Adds an action that follows all others.
+    #[must_use]
+    pub fn then(mut self, text: impl Into<String>) -> Self {
+        self.after.push(Self::new(self.need, [], text, []));
+        self
+    }
+
+    #[must_use]
+    pub fn untested_on(mut self, platform: &str) -> Self {
+        self.caveat = Some(untested_on(platform));
+        self
+    }
+
+    /// Splits the remedy into its actions, in order.
+    pub fn into_actions(mut self) -> Vec<Self> {
+        let (before, after) = (
+            std::mem::take(&mut self.before),
+            std::mem::take(&mut self.after),
+        );
+        let [before, after] =
+            [before, after].map(|part| part.into_iter().flat_map(Self::into_actions).collect());
+        [before, vec![self], after].concat()
+    }
+
+    /// Joins the actions into one text and one list of commands, for output that has no steps.
+    #[must_use]
+    pub fn flattened(mut self) -> Self {
+        for action in std::mem::take(&mut self.before)
+            .into_iter()
+            .rev()
+            .map(Self::flattened)
+        {
+            self.text = format!("{} {}", action.text, self.text);
+            self.prepend_commands(&action.commands);
+        }
+        for action in std::mem::take(&mut self.after)
+            .into_iter()
+            .map(Self::flattened)
+        {
+            self.text = format!("{} {}", self.text, action.text);
+            self.append_commands(action.commands);
+        }
+        self.text
+            .extend(self.caveat.take().map(|caveat| format!("\n{caveat}")));
+        self
+    }
+
+    /// Whether it runs one of our operations, with or without the operator's consent.
+    pub fn has_operation(&self) -> bool {
+        self.all_commands()
+            .any(|command| matches!(command.action(), Action::Run { .. } | Action::Consent))
+    }
+
+    /// Appends commands to run, whichever choice is made.
+    pub fn append_commands(&mut self, commands: impl IntoIterator<Item = Command>) {
+        for command in commands {
+            for choice in &mut self.choices {
+                choice.commands.push(command.clone());
+            }
+            self.commands.push(command);
+        }
     }
 
     #[must_use]
@@ -70,6 +159,7 @@ impl Remedy {
             .filter(|it| !it.is_read_only())
             .peekable();
         self.choices.is_empty()
+            && self.before.is_empty()
             && changes.peek().is_some()
             && changes.all(|it| it.operation().is_some())
     }
@@ -97,4 +187,9 @@ impl Remedy {
             .iter()
             .chain(others.flat_map(|choice| &choice.commands))
     }
+}
+
+/// The caveat for commands that were only checked against a platform's documentation or source.
+pub fn untested_on(platform: &str) -> String {
+    format!("We have not run these steps on {platform}.")
 }

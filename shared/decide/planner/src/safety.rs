@@ -77,19 +77,6 @@ impl StartSafety {
             Some(NoData | Forced | OtherIdentity | NewLog | Ahead | DataDiffers)
         )
     }
-
-    /// Returns the sentences that say how to correct settings which forbid a start.
-    pub fn settings_repair(&self, name: &str) -> Option<String> {
-        if let Some(Doubt::Settings(why)) = self.doubt() {
-            return Some(format!(
-                "Member {name} would start with settings that were not checked: {why}. On its node, remove \
-                 what must not take effect, such as force-new-cluster, and only then run `systemctl daemon-reload`."
-            ));
-        }
-        (self.hazard() == Some(Hazard::ForceFlag)).then(|| {
-            format!("Remove force-new-cluster from the settings of {name}, or its next start removes all other members.")
-        })
-    }
 }
 
 impl std::fmt::Display for Hazard {

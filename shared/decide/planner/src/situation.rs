@@ -35,9 +35,11 @@ pub struct Member {
     pub is_voter: bool,
     pub activity: Activity,
     pub safety: StartSafety,
+    /// How to correct the settings that forbid a start.
+    pub settings_repair: Option<String>,
     /// Starts or unpauses it. This is `restart`, which reads the files first, wherever that can manage the member.
     pub start: Option<Command>,
-    /// Ends the process, and keeps it from restarting.
+    /// Ends the process, and keeps it from restarting. This is `stop` wherever that can manage the member.
     pub stop: Option<Command>,
 }
 

@@ -36,6 +36,33 @@ pub enum StepKind {
     Decision,
 }
 
+impl Step {
+    /// Makes a step of each action of the remedy.
+    pub fn split(mut self) -> Vec<Self> {
+        let (before, after) = (
+            std::mem::take(&mut self.remedy.before),
+            std::mem::take(&mut self.remedy.after),
+        );
+        let to_steps = |remedies: Vec<Remedy>, kind| {
+            let actions = remedies.into_iter().flat_map(Remedy::into_actions);
+            Vec::from_iter(actions.map(|remedy| Self {
+                kind,
+                findings: self.findings.clone(),
+                members: self.members.clone(),
+                remedy,
+                stops: Vec::new(),
+                starts: Vec::new(),
+                reconnects: Vec::new(),
+            }))
+        };
+        let (before, after) = (
+            to_steps(before, self.kind),
+            to_steps(after, StepKind::Manual),
+        );
+        [before, vec![self], after].concat()
+    }
+}
+
 impl Plan {
     /// The steps that `repair` runs before it needs the operator.
     pub fn automatic_steps(&self) -> &[Step] {

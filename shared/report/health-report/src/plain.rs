@@ -108,4 +108,10 @@ pub(super) fn write_plain_commands(out: &mut String, remedy: &Remedy) {
             let _ = writeln!(out, "Command: {}", with_invoked_names(command));
         }
     }
+    out.extend(
+        remedy
+            .caveat
+            .iter()
+            .map(|caveat| format!("Note: {caveat}\n")),
+    );
 }

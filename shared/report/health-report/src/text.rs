@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use base::plugin::Plugin;
 use base::wrap::{TextWidth, one_line};
 use cli::invocation::with_invoked_names;
 use cli::output::Style;
@@ -71,7 +72,7 @@ fn state(assessment: &Assessment, options: ReportOptions) -> String {
     };
     let hint = format!("{more}For background on a finding, run:");
     write_dim(&mut out, &hint, text_width);
-    let explain = format!("  kubectl etcd-health explain {}", top.id);
+    let explain = format!("  {}", Plugin::Health.line(&format!("explain {}", top.id)));
     let _ = writeln!(out, "{}", Style::Dim.paint(with_invoked_names(&explain)));
     out
 }
@@ -277,6 +278,9 @@ pub(super) fn write_remedy_commands(out: &mut String, remedy: &Remedy, text_widt
             text_width,
         );
         write_commands(out, /* indentation */ 5, &choice.commands);
+    }
+    if let Some(caveat) = &remedy.caveat {
+        write_labelled(out, "note", caveat, text_width);
     }
 }
 

@@ -5,7 +5,7 @@
 
 use diagnosis::distributions::HasProcedures as _;
 use model::Observation;
-use planner::{Refusal, RefusalId, Remedy};
+use planner::{Refusal, RefusalId};
 use recovery::Evidence;
 
 /// On RKE2 and k3s, the module `rancher` prepares the restore, unless Rancher owns the nodes.
@@ -21,20 +21,33 @@ pub(crate) fn refusal(observation: &Observation, evidence: &Evidence) -> Option<
     let distribution = observation
         .distribution()
         .filter(|_| has_own_procedure(observation))?;
-    let Remedy { text, commands, .. } = distribution.procedures().recovery()?;
+    let (text, command) = distribution.procedures().recovery()?;
     let sentence = format!(
         "{} manages this cluster and has its own recovery procedure",
         distribution.name()
     );
     let refusal_with = |remedy: &str| Refusal::new(RefusalId::NotOursToChange, sentence, remedy);
     let source_advice = match evidence.most_advanced_sound_voter() {
-_ if observation.is_provisioned_by_rancher() => return Some(refusal_with(&text)),
-Some(best) => format!("{} is the most advanced member with intact files", best.name),
-None if evidence.candidates.iter().any(|member| member.presence.is_reached()) => {
-return Some(refusal_with("no member that was read has intact files, so restore a backup with that procedure")); }
-None => "find the member with the highest term and then index, by running this command with `--ssh` or `kubectl etcd-health db` on each data directory".to_owned() };
+        _ if observation.is_provisioned_by_rancher() => return Some(refusal_with(text)),
+        Some(best) => format!(
+            "{} is the most advanced member with intact files",
+            best.name
+        ),
+        None if evidence
+            .candidates
+            .iter()
+            .any(|member| member.presence.is_reached()) =>
+        {
+            return Some(refusal_with(
+                "no member that was read has intact files, so restore a backup with that procedure",
+            ));
+        }
+        None => "find the member with the highest term and then index, by running this command with `--ssh` or `kubectl etcd-health db` on each data directory".to_owned(),
+    };
     let remedy = format!(
-        "{source_advice}. Copy every data directory first, because the procedure can lose the latest writes. Next, {text}"
+        "{source_advice}. Copy every data directory first, because the procedure can lose the latest \
+         writes. Next, {text}\n{}",
+        planner::untested_on(distribution.name())
     );
-    Some(refusal_with(&remedy).with_commands(commands))
+    Some(refusal_with(&remedy).with_commands(command.map(str::to_owned)))
 }

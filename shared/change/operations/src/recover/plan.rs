@@ -148,11 +148,11 @@ impl Recovery {
             return Ok(());
         };
         if let Some((_, remedy)) = ClusterView::new(&self.observation).larger_quota_plan() {
-            return refuse(Refusal {
-                remedy: format!("The database is full. {}", remedy.text),
-                commands: remedy.commands,
-                ..refusal
-            });
+            return refuse(Refusal::from_remedy(
+                refusal.id,
+                format!("{}; the database is full", refusal.sentence),
+                remedy,
+            ));
         }
         let members = self.members.iter().zip(&evidence.candidates);
         let stopped = members.filter(|(_, m)| m.is_intact && m.presence == Presence::Down);

@@ -310,10 +310,17 @@ impl Recovery {
             "" => String::new(),
             names => format!(" The command omits {names}, which can hold credentials."),
         };
-        steps.push(format!("{}, restore the snapshot.{omitted} If it has not ended after ten minutes, interrupt it and read its \
-             output. To try again, resume first:\n     $ sudo {}", place(first), commands.join(" &&\n       sudo ")));
-        steps.push(format!("Ignore its advice to start the server and to delete data. This command checks the result, starts the \
-             server and joins the others:\n     $ {}", self.context.resume_command()));
+        steps.push(format!(
+            "{}, restore the snapshot.{omitted} If it has not ended after ten minutes, interrupt it and read its \
+             output. To try again, resume first:\n     $ sudo {}",
+            place(first),
+            commands.join(" &&\n       sudo ")
+        ));
+        steps.push(format!(
+            "Ignore its advice to start the server and to delete data. This command checks the result, starts the \
+             server and joins the others:\n     $ {}",
+            self.context.resume_command()
+        ));
         let sentence = format!(
             "the snapshot is ready on the node of {}, and {} must now restore it",
             first.name(),
@@ -322,7 +329,14 @@ impl Recovery {
         let remedy = "Every server is stopped, and stays blocked until you resume or roll back.";
         Ok(Refusal {
             steps,
-            ..Refusal::new(RefusalId::NotOursToChange, sentence, remedy)
+            ..Refusal::new(
+                RefusalId::NotOursToChange,
+                sentence,
+                format!(
+                    "{remedy}\n{}",
+                    planner::untested_on("a real RKE2 or k3s server")
+                ),
+            )
         })
     }
 }

@@ -415,8 +415,10 @@ fn missing_member_hint(observation: &Observation, name: &str) -> Option<String> 
     let view = ClusterView::new(observation);
     let mut missing = view.missing_members().into_iter();
     let missing = missing.find(|member| member.name == name || member.host == name)?;
-    let command = format!("kubectl etcd-replace node {}", quote_for_user(name));
-    let command = view.command_including_node(&missing, &command);
+    let arguments = format!("node {}", base::shell::quote(name));
+    let command = view
+        .flags_including_node(&missing)
+        .map(|flags| base::plugin::Plugin::Replace.line_with(&arguments, &flags));
     Some(format!(
         "{} is not in the member list, but the settings of {} name it at {}. If that is still its \
          address, add it again with access to its node{}",

@@ -6,7 +6,7 @@
 use etcd_logs::{MemberState, Origin, Severity};
 use model::url::host;
 use model::{CertificateRole, Distribution, ProbeErrorKind, ProcessObservation, ProcessState, Via};
-use planner::{Refusal, RefusalId};
+use planner::{Need, Refusal, RefusalId, Remedy};
 
 use super::{Candidate, Check};
 use crate::report::MemberHealth;
@@ -20,6 +20,8 @@ const LISTENS_WITHIN_SECONDS: i64 = 30;
 
 struct Cause {
     description: String,
+    /// The message that shows it.
+    quote: Option<String>,
     remedy: String,
 }
 
@@ -30,7 +32,7 @@ struct Cause {
 pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Refusal> {
     let is_running = member.process_state() == ProcessState::Running;
     let ignores_log = has_outdated_permission_error(member);
-    if let Some(refusal) = refusal_for_first_cause(view, member, is_running, ignores_log) {
+    if let Some(refusal) = refusal_for_first_cause(view, member, is_running, ignores_log, None) {
         return Some(refusal);
     }
     let storage = member.storage().filter(|it| it.is_unwritable())?;
@@ -39,7 +41,7 @@ pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Ref
         member.label(),
         storage.data_dir
     );
-    let remedy = "Correct its owner first. The health report prints the command.";
+    let remedy = "Give that directory to the user, with the command that this check prints.";
     let refusal = Refusal::new(RefusalId::WouldFail, sentence, remedy)
         .with_commands([view.commands().health_command()]);
     Some(view.with_repair_precaution(member, refusal))
@@ -89,10 +91,7 @@ fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
         .filter(|_| is_stopped && view.may_start_members());
     // A start is the better evidence where it is allowed, because it also tests ACLs and SELinux labels.
     let ignores_log = start.is_none() && has_outdated_permission_error(member);
-    let mut refusal = refusal_for_first_cause(view, member, is_running, ignores_log)?;
-    refusal.remedy += " If its data is also damaged, replace it after that.";
-    refusal.commands.splice(..0, start);
-    Some(refusal)
+    refusal_for_first_cause(view, member, is_running, ignores_log, start)
 }
 
 /// Refuses an unhealthy member for the first cause found in its runtime, node, address or network.
@@ -101,6 +100,7 @@ fn refusal_for_first_cause(
     member: &MemberView<'_>,
     is_running: bool,
     ignores_log: bool,
+    start: Option<planner::Command>,
 ) -> Option<Refusal> {
     let process = member.observed.process.as_ref()?;
     if member.health.is_healthy() {
@@ -124,14 +124,24 @@ fn refusal_for_first_cause(
     let next_step = if view.must_stay_stopped(member) {
         "Do not start it afterwards. If only the old error in its log remains, override this refusal."
     } else if view.may_start_members() || view.start_safety(member).is_safe() {
-        "Then check it again."
+        "Then check it again. If its data is also damaged, replace it after that."
     } else {
         "Then check again. If the member stays stopped, its log keeps the error, so override this refusal."
     };
-    let remedy = format!("{} {next_step}", cause.remedy);
-    let refusal = Refusal::new(RefusalId::WouldFail, sentence, remedy)
-        .with_commands([view.commands().health_command()]);
-    Some(view.with_repair_precaution(member, refusal))
+    let check = Remedy::new(
+        Need::Attention,
+        [],
+        next_step,
+        start.into_iter().chain([view.commands().health_command()]),
+    );
+    let mut refusal = view.with_repair_precaution(
+        member,
+        Refusal::from_remedy(RefusalId::WouldFail, sentence, check.first(cause.remedy)),
+    );
+    refusal
+        .remedy
+        .extend(cause.quote.map(|quote| format!("\n{quote}")));
+    Some(refusal)
 }
 
 /// Returns an expired certificate that would block a recovery. A stopped member's log need not show it.
@@ -149,8 +159,8 @@ fn expiry_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Cause
         .find(|it| matches!(it.role, Server | Peer | Ca) && it.facts.not_after < view.now())?;
     Some(Cause {
         description: format!("the certificate {:?} has expired", file.path),
-        remedy: "Renew it first, as the finding `cert-expired` of the health report advises."
-            .to_owned(),
+        quote: None,
+        remedy: "Renew it first, with the commands that a check over ssh prints.".to_owned(),
     })
 }
 
@@ -162,10 +172,8 @@ fn runtime_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Caus
     let reported = finding.evidence.last()?;
     Some(Cause {
         description: finding.title,
-        remedy: format!(
-            "The runtime reports \"{}\". {}",
-            reported.text, finding.remedy.text
-        ),
+        quote: Some(format!("The runtime reports \"{}\".", reported.text)),
+        remedy: finding.remedy.text,
     })
 }
 
@@ -173,6 +181,7 @@ fn moved_node_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<C
     let moved = view.address_change(member)?;
     moved.has_old_settings.then(|| Cause {
         description: format!("its node no longer has the address {}", moved.old),
+        quote: None,
         remedy: "Give the node that address again, or follow the steps that the health check \
                  prints for the new one."
             .to_owned(),
@@ -193,7 +202,8 @@ fn logged_cause(member: &MemberView<'_>, origin: Origin, is_running: bool) -> Op
     let is_repaired = cause.id == "bind-addr" && member.has_listen_addresses();
     (is_current && !is_repaired && signature(cause)?.origin == origin).then(|| Cause {
         description: cause.cause.clone(),
-        remedy: format!("Its log says \"{}\". {}", cause.last.text, cause.remedy),
+        quote: Some(format!("Its log says \"{}\".", cause.last.text)),
+        remedy: cause.remedy.clone(),
     })
 }
 
@@ -259,6 +269,7 @@ fn address_cause(
     Some(Cause {
         description,
         remedy,
+        quote: None,
     })
 }
 

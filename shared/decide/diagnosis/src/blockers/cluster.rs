@@ -93,7 +93,7 @@ pub(super) fn lists_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
         Some(format_member_list(m.member_list.value()?))
     });
     let (id, builder) = (RefusalId::ListsDiffer, candidate.view.commands());
-    let remedy = "Try again in a moment. If the difference remains, compare the lists.";
+    let remedy = "Try again in a moment, and compare the lists if the difference remains.";
     let commands = candidate
         .survivors()
         .map(|m| builder.etcdctl_command(m.observed, "member list"));
@@ -111,8 +111,11 @@ fn force_new_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
     let command =
         format!("docker-inspect-run --host {host} --recreate {name} --unset-arg force-new-cluster");
     let sentence = format!("member {} runs with `--force-new-cluster`", member.label());
-    let remedy = "Remove the flag from its configuration first, then restart it. If the cluster \
-                  cannot tolerate another failure, it is unavailable during that restart.";
+    let remedy = format!(
+        "Remove the flag from {} and restart it, which interrupts a cluster that cannot tolerate \
+         another failure.",
+        member.place_of("force-new-cluster")
+    );
     let refusal = Refusal::new(RefusalId::SurvivorForceNewCluster, sentence, remedy);
     Some(refusal.with_commands(is_container.then_some(command)))
 }
@@ -130,12 +133,12 @@ pub(super) fn hashes_differ(candidate: &Candidate<'_>) -> Option<Refusal> {
     let sentence = format!("the members hold different data: {}", hashes.describe());
     let names = labels(hashes.minority.iter().copied());
     let remedy = match hashes.minority.len() {
-        0 => "Save a snapshot of each member. The health report shows how to choose the data to keep."
+        0 => "Save a snapshot of each member, and then run the check to choose the data to keep."
             .to_owned(),
         1 => format!("Save a snapshot of each member, then replace {names} first."),
         _ => format!(
-            "Save a snapshot of each member. Stop {names} so that their data cannot be copied, \
-             then replace them."
+            "Save a snapshot of each member, stop {names} so that their data cannot be copied, \
+                      and then replace them."
         ),
     };
     let builder = candidate.view.commands();
@@ -153,7 +156,7 @@ impl Candidate<'_> {
             |one: &&MemberView<'_>| self.survivors().any(|m| self.view.data_differs(one, m));
         let names = labels(self.survivors().filter(differs));
         let sentence = format!("these members do not all hold the same data: {names}");
-        let remedy = "Repair that first, as the health report advises.";
+        let remedy = "Run the check to choose the data to keep.";
         (!names.is_empty()).then(|| {
             Refusal::new(RefusalId::HashUnequal, sentence, remedy)
                 .with_commands(self.health_command())
@@ -169,7 +172,7 @@ fn hashes_unknown(candidate: &Candidate<'_>) -> Option<Refusal> {
         "the data of {} could not be compared: {why}",
         member.label()
     );
-    let remedy = "Try again in a moment. For a large database, raise `--command-timeout`.";
+    let remedy = "Try again in a moment, with a larger `--command-timeout` for a large database.";
     let refusal = Refusal::new(RefusalId::HashUnknown, sentence, remedy);
     Some(refusal.with_commands(candidate.health_command()))
 }
@@ -197,8 +200,8 @@ fn nospace_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
         .observation
         .distribution()
         .filter(|it| it.joins_automatically())?;
-    let remedy = "The new server could not start during the alarm. Remove the member if it is still listed, clear the \
-    alarm, and then check again.";
+    let remedy = "Remove the member if it is still listed, clear the alarm, and then check again, \
+                  because a new server cannot start during the alarm.";
     // Even the member's own alarm keeps the other servers from starting, and so from accepting a join.
     let of_target = candidate
         .view

@@ -4,9 +4,10 @@
 //! of a replacement or removal. Also builds the steps that are printed after a removal. A `Candidate` is the
 //! proposed change, and its *target* is the member to replace or remove.
 
+use base::plugin::Plugin;
 use base::shell::join;
 use model::{ClusterApiMachine, Distribution, ProcessKind};
-use planner::{Command, Refusal, RefusalId, Remedy};
+use planner::{Need, Refusal, RefusalId, Remedy};
 
 use super::Candidate;
 use crate::distributions::{HasProcedures as _, RemovalContext, RepairContext};
@@ -23,8 +24,7 @@ pub const CLUSTER_API_WARNING: &str = "Cluster API manages these machines, and m
 /// The refusal to remove a member whose `machine` Cluster API manages.
 pub fn cluster_api_refusal(machine: Option<&ClusterApiMachine>) -> Refusal {
     let text = "Delete its Machine in the management cluster, which is Rancher's `local` cluster if \
-                Rancher created this one. The controller removes the member and creates another \
-                machine.";
+                Rancher created this one, so that the controller replaces the machine.";
     let kind = "machines.cluster.x-k8s.io";
     let command = match machine {
         Some(ClusterApiMachine { namespace, name }) => {
@@ -32,22 +32,20 @@ pub fn cluster_api_refusal(machine: Option<&ClusterApiMachine>) -> Refusal {
         }
         None => format!("kubectl get {kind} --all-namespaces"),
     };
-    managed_list_refusal("Cluster API", text, vec![command.into()])
+    managed_list_refusal(
+        "Cluster API",
+        Remedy::new(Need::Attention, [], text, [command.into()]),
+    )
 }
 
-/// Appends a warning to the last step if any step contains an untested command.
-fn with_caveat(mut steps: Vec<String>) -> Vec<String> {
-    let line = planner::evidence::caveat(&steps.join("\n"), []);
-    if let Some(last) = steps.last_mut() {
-        last.extend(line);
-    }
-    steps
-}
-
-fn managed_list_refusal(owner: &str, text: &str, commands: Vec<Command>) -> Refusal {
+fn managed_list_refusal(owner: &str, remedy: Remedy) -> Refusal {
     let sentence =
         format!("the member list is managed by {owner}, so this tool does not change it");
-    Refusal::new(RefusalId::NotOursToChange, sentence, text).with_commands(commands)
+    Refusal::from_remedy(
+        RefusalId::NotOursToChange,
+        sentence,
+        remedy.untested_on(owner),
+    )
 }
 
 impl Candidate<'_> {
@@ -83,11 +81,18 @@ impl Candidate<'_> {
             && let Some(repair) = RepairContext::new(&self.view, member, peer)
         {
             let procedures = owner.procedures().member_procedures()?;
-            return Some(procedures.replace_member(&repair));
+            return Some(procedures.replace_member(&repair).untested_on(owner.name()));
         }
         let name = owner.name();
         let text = format!("Join the node again as the documentation of {name} describes.");
-        Some(Remedy::new(text, []))
+        Some(Remedy::new(
+            Need::NewData,
+            self.member()
+                .map(|member| self.view.replacement_effects(member))
+                .unwrap_or_default(),
+            text,
+            [],
+        ))
     }
 
     /// Refuses a removal if a distribution or Cluster API manages the member, and gives its procedure.
@@ -100,8 +105,10 @@ impl Candidate<'_> {
             return is_managed.then(|| cluster_api_refusal(machine));
         };
         let procedures = owner.procedures().member_procedures()?;
-        let Remedy { text, commands, .. } = procedures.remove_member(&repair);
-        Some(managed_list_refusal(owner.name(), &text, commands))
+        Some(managed_list_refusal(
+            owner.name(),
+            procedures.remove_member(&repair),
+        ))
     }
 
     fn removal_context<'s>(&'s self, node: &'s str) -> RemovalContext<'s> {
@@ -112,23 +119,32 @@ impl Candidate<'_> {
     /// The numbered steps that add a machine in place of the removed target, whose node was `node`.
     pub fn steps_after_removal(&self, node: &str) -> Vec<String> {
         let procedures = self.view.observation.procedures();
-        with_caveat(procedures.add_machine(&self.removal_context(node)))
+        let mut steps = procedures.add_machine(&self.removal_context(node));
+        // No lab runs the installer of another distribution.
+        let untested = self
+            .view
+            .observation
+            .distribution()
+            .filter(|owner| *owner != Distribution::Kubeadm);
+        if let Some((last, owner)) = steps.last_mut().zip(untested) {
+            *last += &format!("\n{}", planner::untested_on(owner.name()));
+        }
+        steps
     }
 
     /// Returns the steps that retire `node` after the cluster was made smaller on purpose.
     pub fn steps_to_retire(&self, node: &str) -> Vec<String> {
         let procedures = self.view.observation.procedures();
-        with_caveat(procedures.retire_machine(&self.removal_context(node)))
+        procedures.retire_machine(&self.removal_context(node))
     }
 
     /// The command that joins a machine which already has its etcd definition and certificates.
     pub fn join_command(&self) -> String {
-        let commands = self.view.commands();
-        let command = "kubectl etcd-replace node NEW_NAME";
-        match self.view.observation.access.via {
-            model::Via::Docker => commands.with_access_flags(command) + " --docker-host URL",
-            // The new machine is reached over ssh, so drop the current access method.
-            via => commands.without_via(command, via) + " --ssh NEW_ADDRESS",
-        }
+        let access = &self.view.observation.access;
+        let flags = match access.via {
+            model::Via::Docker => [&access.flags[..], &["--docker-host URL".to_owned()]].concat(),
+            _ => self.view.commands().flags_switched_to("--ssh NEW_ADDRESS"),
+        };
+        Plugin::Replace.line_with("node NEW_NAME", &flags)
     }
 }

@@ -70,7 +70,7 @@ impl Candidate<'_> {
             Some(_) => return None,
         };
         let sentence = format!("the learner {} {state}", self.target.name);
-        let remedy = "The health report shows its state and the next step.";
+        let remedy = "Check its state again in a moment.";
         let refusal = Refusal::new(RefusalId::LearnerNotReady, sentence, remedy);
         Some(refusal.with_commands(self.health_command()))
     }

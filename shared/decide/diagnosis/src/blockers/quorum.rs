@@ -9,7 +9,7 @@
 use base::shell::quote;
 use model::releases::{ADD_NEEDS_ALL_VOTERS, UNSAFE_LEARNERS};
 use model::{ListedMember, ProbeErrorKind, Version, Via, quorum_size};
-use planner::{Command, Operation, Refusal, RefusalId, Remedy};
+use planner::{Command, Need, Operation, Refusal, RefusalId, Remedy};
 
 use super::{Candidate, Check};
 use crate::view::{ClusterView, MemberView, labels};
@@ -112,37 +112,34 @@ impl ClusterView<'_> {
     pub(crate) fn quorum_remedy(&self) -> Remedy {
         let is_list_unknown = self.quorum.voters == 0;
         if is_list_unknown {
-            let text = "The member list cannot be read without a login. Check the files of the stopped \
-                        members before you start anything. The dry run does that, and prints the \
-                        start commands or a recovery plan.";
-            return Remedy::new(text, [self.recover_dry_run_command()]);
+            let text = "Check the files of the stopped members before you start anything. The dry run \
+                        does that without a login, and prints the start commands or a recovery plan.";
+            return Remedy::new(Need::Quorum, [], text, [self.recover_dry_run_command()]);
         }
         if let Some(entry) = self.failed_join() {
             let text = format!(
-                "A second member was added and never started, and it cannot be removed without a \
-                 quorum. Start etcd at {} with an empty data directory, \
-                 --initial-cluster-state=existing and both members in --initial-cluster. If that is \
-                 not possible, recover the first member alone. Do not restart it before that.",
+                "Start etcd at {} with an empty data directory, --initial-cluster-state=existing and \
+                 both members in --initial-cluster. If that is not possible, recover the first member \
+                 alone, and do not restart it before that.",
                 entry.peer_urls.join(",")
             );
-            return Remedy::new(text, [self.recover_dry_run_command()]);
+            return Remedy::new(Need::Quorum, [], text, [self.recover_dry_run_command()]);
         }
         let (damaged, may_have_data): (Vec<_>, Vec<_>) =
             self.voters().partition(|m| m.has_lost_its_data());
         if may_have_data.len() < self.quorum.quorum {
-            let mut text = format!(
-                "The cluster must be recovered, because the data of {} is damaged or gone. Do not \
-                 restart a running member, and keep every data directory. The dry run reads all \
-                 members' files and shows whether any write would be lost.",
+            let text = format!(
+                "The cluster must be recovered, because the data of {} is damaged or gone. Restart \
+                 nothing, keep every data directory, and see in the dry run whether any write would be \
+                 lost.",
                 labels(damaged)
             );
             let mut commands = Vec::new();
             if may_have_data.iter().any(|m| m.answers_as_listed) {
                 commands.push(self.commands().snapshot_command());
-                text += " You can save a snapshot first, as a backup.";
             }
             commands.push(self.recover_dry_run_command());
-            return Remedy::new(text, commands);
+            return Remedy::new(Need::Quorum, [], text, commands);
         }
         self.restart_remedy(&may_have_data)
     }
@@ -164,25 +161,19 @@ impl ClusterView<'_> {
                    (2380)."
                 .to_owned(),
             names => format!(
-                "The quorum returns when a majority of the members runs with the existing data. \
-                 Check the files of {names} before you start anything, because members without \
-                 their data can outvote the one that has it. The dry run does that, and prints the \
-                 start commands or a recovery plan."
+                "Check the files of {names} with the dry run before you start, remove or \
+                              wipe any member."
             ),
         };
-        if self.quorum.unknown_voters >= self.quorum.quorum {
+        let may_be_split = self.quorum.unknown_voters >= self.quorum.quorum;
+        if may_be_split {
             text.insert_str(
                 0,
                 "First check from another machine whether the unreachable members have a quorum. ",
             );
+        } else if needs_file_check {
+            text += " It prints the start commands or a recovery plan.";
         }
-        for member in down.clone().filter(|m| m.has_force_new_cluster()) {
-            text += &format!(
-                " Do not start {} until force-new-cluster is removed from its configuration.",
-                member.label()
-            );
-        }
-        text += " Do not remove, replace or wipe any member.";
         let mut commands = Vec::new();
         // Advise another health check first if no member is down, or if a member's process was not seen.
         // That check is cheaper than the dry run, which copies files.
@@ -195,10 +186,18 @@ impl ClusterView<'_> {
         if needs_file_check {
             commands.push(self.recover_dry_run_command());
         } else if are_too_few_seen {
-            text += " If the members cannot be brought back, recover the cluster.";
-            commands.push(self.recover_dry_run_command());
+            let recovery = Remedy::new(
+                Need::Quorum,
+                [],
+                "If the members cannot be brought back, recover the cluster.",
+                [self.recover_dry_run_command()],
+            );
+            return Remedy {
+                after: vec![recovery],
+                ..Remedy::new(Need::Quorum, [], text, commands)
+            };
         }
-        Remedy::new(text, commands)
+        Remedy::new(Need::Quorum, [], text, commands)
     }
 }
 
@@ -221,15 +220,14 @@ pub(crate) fn no_quorum_refusal(candidate: &Candidate<'_>) -> Option<Refusal> {
         let remedy = "Check that this machine can reach the members.";
         return Some(Refusal::new(id, sentence, remedy).with_commands(candidate.health_command()));
     }
-    let Remedy {
-        mut text, commands, ..
-    } = view.quorum_remedy();
+    let mut remedy = view.quorum_remedy();
     let is_unstarted_voter = |entry: &ListedMember| !entry.is_started() && !entry.is_learner;
     if candidate.is_new_member && candidate.entry().is_some_and(is_unstarted_voter) {
-        text += " Starting the new member may also restore the quorum: on its node, move the old \
-                 container or manifest aside and run `rescue-after.sh` from the journal.";
+        remedy = remedy.then("Starting the new member may also restore the quorum: on its node, move \
+                              the old container or manifest aside and run `rescue-after.sh` from the \
+                              journal.");
     }
-    Some(Refusal::new(id, id.title(), text).with_commands(commands))
+    Some(Refusal::from_remedy(id, id.title(), remedy))
 }
 
 pub(super) fn list_not_current(candidate: &Candidate<'_>) -> Option<Refusal> {
@@ -295,7 +293,7 @@ pub(super) fn survivors_disconnected(candidate: &Candidate<'_>) -> Option<Refusa
         b.label(),
         candidate.target.name
     );
-    let remedy = "Repair that first. Check their peer URLs and any firewall between them.";
+    let remedy = "First check their peer URLs and any firewall between them.";
     let refusal = Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy);
     Some(refusal.with_commands(candidate.health_command()))
 }
@@ -331,7 +329,7 @@ fn survivors_about_to_exit(candidate: &Candidate<'_>) -> Option<Refusal> {
     let names = labels(candidate.survivors().filter(will_exit));
     let sentence =
         format!("the data directory of {names} is missing, so etcd is about to exit there");
-    let remedy = "Rename that directory back if it was moved. Otherwise, check again in a minute.";
+    let remedy = "Rename that directory back if it was moved, or else check again in a minute.";
     let refusal = Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy);
     (!names.is_empty()).then(|| refusal.with_commands(candidate.health_command()))
 }
@@ -397,26 +395,31 @@ fn add_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
         "etcd {version} adds a member only while {needed} voting members are connected; not \
          healthy: {names}"
     );
-    let mut remedy = format!("Bring back {names} first.");
+    let mut remedy = Remedy::new(
+        Need::Attention,
+        [],
+        format!("Bring back {names} first."),
+        [],
+    );
     if healthy >= candidate.view.quorum.quorum {
         for member in unhealthy().filter(|m| candidate.is_removable(m)) {
             let name = quote(&member.cli_name());
-            remedy += &format!(
-                " If {name} cannot start, add `--also-remove {name}` and replace it afterwards."
-            );
+            remedy = remedy.then(format!(
+                "If {name} cannot start, add `--also-remove {name}` and replace it afterwards."
+            ));
         }
     }
     // `--also-remove` rejects an unreachable member, because it may still be running. The operator may know
     // that its machine is gone, so offer the `remove` command instead.
     for member in unhealthy().filter(|m| m.health.is_unknown()) {
         if let Some(command) = candidate.view.remove_command(member) {
-            remedy += &format!(
-                " If the machine of {} is permanently gone, run `{command}`.",
+            remedy = remedy.then(format!(
+                "If the machine of {} is permanently gone, run `{command}`.",
                 member.label()
-            );
+            ));
         }
     }
-    Some(Refusal::new(id, sentence, remedy))
+    Some(Refusal::from_remedy(id, sentence, remedy))
 }
 
 impl<'a> Candidate<'a> {

@@ -28,7 +28,7 @@ impl ClusterView<'_> {
             self.commands().health_command(),
             self.replace_command(member, &[]),
         );
-        Some(if let Some(repair) = safety.settings_repair(name) {
+        Some(if let Some(repair) = self.settings_repair(member) {
             refusal(&repair, health)
         } else if !self.may_start_members()
             || safety.hazard() == Some(Hazard::Ahead)

@@ -50,7 +50,7 @@ fn target_may_be_healthy(candidate: &Candidate<'_>) -> Option<Refusal> {
         _ => return None,
     };
     let sentence = format!("member {} {state}", member.label());
-    let remedy = "Check that you named the right member. The health report shows which members have problems.";
+    let remedy = "Check that you named the right member.";
     let refusal = Refusal::new(RefusalId::TargetHealthy, sentence, remedy);
     Some(refusal.with_commands(candidate.health_command()))
 }
@@ -66,7 +66,7 @@ fn target_is_paused(candidate: &Candidate<'_>) -> Option<Refusal> {
     let (remedy, command) = match unpause {
         Some(command) => ("Unpause it and check whether it becomes healthy.", command),
         None => (
-            "The health report says whether it may be unpaused.",
+            "Run the check to see whether it may be unpaused.",
             candidate.view.commands().health_command(),
         ),
     };
@@ -96,18 +96,16 @@ fn identity_mismatch(candidate: &Candidate<'_>) -> Option<Refusal> {
         "the process advertises {urls}, but member {name} is listed at {}",
         entry.peer_urls.join(",")
     );
-    let remedy = "Check that it is this member's process, and correct its \
-                  `--initial-advertise-peer-urls`. If the member has moved permanently, update \
-                  the member list instead.";
+    let remedy = "Correct the `--initial-advertise-peer-urls` of the member's process or, if the member \
+                  has moved permanently, update the member list.";
     let update = format!("member update {} --peer-urls={}", entry.id, quote(&urls));
-    let (view, mut refusal) = (&candidate.view, Refusal::new(id, sentence, remedy));
+    let (view, refusal) = (&candidate.view, Refusal::new(id, sentence, remedy));
     let Some(member) = view.member(entry.id) else {
         return Some(refusal);
     };
     // The update makes the other members connect to it, and a forced member would then make them exit.
     if let Some(stop) = view.stop_before_member_update(member) {
-        refusal.remedy = stop.text;
-        return Some(refusal.with_commands(stop.commands));
+        return Some(Refusal::from_remedy(id, refusal.sentence, stop));
     }
     Some(view.with_repair_precaution(member, refusal.with_commands([candidate.etcdctl(&update)])))
 }
@@ -139,8 +137,8 @@ pub(super) fn newer_data_refusal(candidate: &Candidate<'_>) -> Option<Refusal> {
     let sentence = higher_revision_elsewhere(candidate, cluster_revision)
         .or_else(|| majority_started_over(candidate))
         .or_else(|| cluster_founded_again(candidate, cluster_revision))?;
-    let remedy = "Find out which side has your data before you discard either. `kubectl \
-                  etcd-health db DIRECTORY` shows the revision and keys of a stopped member.";
+    let remedy = "Find out which side has your data before you discard either: `kubectl etcd-health db \
+                  DIRECTORY` shows the revision and keys of a stopped member.";
     Some(Refusal::new(RefusalId::MoreDataThanHere, sentence, remedy))
 }
 

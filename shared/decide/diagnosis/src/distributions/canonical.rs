@@ -16,8 +16,8 @@ impl Procedures for Canonical {
         Some(self)
     }
 
-    fn recovery(&self) -> Option<Remedy> {
-        Some(Remedy::manual("follow its disaster recovery procedure", []))
+    fn recovery(&self) -> Option<(&'static str, Option<&'static str>)> {
+        Some(("follow its disaster recovery procedure", None))
     }
 }
 
@@ -34,7 +34,7 @@ impl MemberProcedures for Canonical {
             urls.map(|url| format!("{}={url}", entry.name))
         });
         let cluster = format!("--initial-cluster={}", pairs.collect::<Vec<_>>().join(","));
-        let text = "Canonical Kubernetes manages this member. Take a backup and run these commands. \
+        let text = "Canonical Kubernetes manages this member, so take a backup and run these commands. \
                     Do not use `k8s remove-node`, which deletes the node's data and certificates.";
         let commands = [
             broken.ssh("snap stop --disable k8s.etcd"),
@@ -49,12 +49,13 @@ impl MemberProcedures for Canonical {
             repair.etcdctl(&join(["member", "add", name, "--peer-urls", &peer_urls])),
             broken.ssh("snap start --enable k8s.etcd"),
         ];
-        Remedy::manual(text, [chain(commands)])
+        repair.replacement(text, [chain(commands)])
     }
 
     fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
-        let text = "Remove the node through a healthy one. This also deletes the node's data if it is reachable.";
+        let text = "Remove the node through a healthy one, which also deletes the node's data if it is \
+                    reachable.";
         let remove = format!("k8s remove-node --force {}", quote(repair.broken.node));
-        Remedy::manual(text, [repair.peer.ssh(&remove)])
+        repair.removal(text, [repair.peer.ssh(&remove)])
     }
 }

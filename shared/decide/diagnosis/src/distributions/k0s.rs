@@ -25,10 +25,10 @@ impl Procedures for K0s {
         "the certificates and manifests, which `k0s backup` saves. We have not run that command"
     }
 
-    fn recovery(&self) -> Option<Remedy> {
-        Some(Remedy::manual(
+    fn recovery(&self) -> Option<(&'static str, Option<&'static str>)> {
+        Some((
             "restore a backup on a new controller and join the others to it",
-            ["sudo k0s restore FILE".to_owned()],
+            Some("sudo k0s restore FILE"),
         ))
     }
 }
@@ -37,9 +37,9 @@ impl MemberProcedures for K0s {
     fn replace_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let (broken, peer, suffix) = (&repair.broken, &repair.peer, &repair.suffix);
         let text = format!(
-            "k0s manages this member. Take a backup and run these commands. They stop before any \
-             change unless k0scontroller.service on {} has `--token-file`, because k0s creates a \
-             new, empty cluster without a valid token.",
+            "k0s manages this member, so take a backup and run these commands. They stop before any \
+             change unless k0scontroller.service on {} has `--token-file`, because k0s creates a new, \
+             empty cluster without a valid token.",
             broken.node
         );
         // This script writes its input to the file that the unit's `--token-file` names.
@@ -61,12 +61,12 @@ impl MemberProcedures for K0s {
             )),
             broken.ssh("k0s start"),
         ];
-        Remedy::manual(text, [chain(commands)])
+        repair.replacement(text, [chain(commands)])
     }
 
     fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let text = "Stop k0s on that node if it is running, and remove the member through a healthy controller.";
-        Remedy::manual(text, [leave_command(repair)])
+        repair.removal(text, [leave_command(repair)])
     }
 }
 

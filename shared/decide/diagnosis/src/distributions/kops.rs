@@ -19,10 +19,10 @@ impl Procedures for Kops {
         )
     }
 
-    fn recovery(&self) -> Option<Remedy> {
-        Some(Remedy::manual(
+    fn recovery(&self) -> Option<(&'static str, Option<&'static str>)> {
+        Some((
             "restore one of etcd-manager's backups, and then restart etcd-manager on every control-plane node",
-            ["etcd-manager-ctl --backup-store=STORE restore-backup NAME".to_owned()],
+            Some("etcd-manager-ctl --backup-store=STORE restore-backup NAME"),
         ))
     }
 }
@@ -31,20 +31,24 @@ impl MemberProcedures for Kops {
     fn replace_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let broken = &repair.broken;
         let text = format!(
-            "In kops, etcd-manager replaces a member whose volume is empty. On {}:\n\
-             - Stop etcd-manager by moving its etcd-main manifest out of /etc/kubernetes/manifests.\n\
-             - Move `state`, `data` and `data-trashcan` off the volume of {}.\n\
-             - Move the manifest back.\n\
-             Before kops 1.36, you must then remove the old member yourself:",
+            "On {}, stop etcd-manager by moving its etcd-main manifest out of \
+             /etc/kubernetes/manifests, and move `state`, `data` and `data-trashcan` off the volume of \
+             {}. Then move the manifest back, so that etcd-manager replaces the member.",
             broken.node, broken.entry.name
         );
         let commands = [repair.etcdctl(&format!("member remove {}", broken.entry.id))];
-        Remedy::manual(text, commands)
+        Remedy {
+            after: vec![repair.removal(
+                "Before kops 1.36, you must then remove the old member yourself.",
+                commands,
+            )],
+            ..repair.replacement(text, [])
+        }
     }
 
-    fn remove_member(&self, _: &RepairContext<'_>) -> Remedy {
-        let text = "etcd-manager replaces a lost machine by itself. To change the number of members, \
-                 edit `etcdClusters` and the instance groups.";
-        Remedy::manual(text, ["kops edit cluster".to_owned()])
+    fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
+        let text = "etcd-manager replaces a lost machine by itself, so edit `etcdClusters` and the \
+                    instance groups only to change the number of members.";
+        repair.removal(text, ["kops edit cluster".to_owned()])
     }
 }

@@ -5,8 +5,8 @@
 use base::shell::{join, quote};
 use model::url::{bracket_ipv6, host};
 use model::{ACTIVE_MANIFEST, CertificateRole, STOPPED_MANIFEST};
-use planner::Remedy;
 use planner::script::step;
+use planner::{Need, Remedy};
 
 use super::{Procedures, RemovalContext};
 use crate::procedures::static_pod::move_manifest_away;
@@ -59,13 +59,13 @@ impl Procedures for Kubeadm {
                 files.iter().all(|file| view.can_reissue(member, file))
             };
             if due.iter().all(can_sign) {
-                let mut remedy = view.renew_with_openssl(due);
-                remedy.text += " The other certificates of the control plane are not renewed.";
-                return remedy;
+                return view.renew_with_openssl(due).then(
+                    "Check the other certificates of the control plane, which are not renewed.",
+                );
             }
             let text = "No node has a usable copy of the CA's key. Have your CA issue the certificates \
                         again with the same names, and restart the control plane.";
-            return Remedy::manual(text, []);
+            return Remedy::new(Need::Procedure, [], text, []);
         }
         // kubeadm does not renew a CA, so openssl does that first.
         let mut commands = view.reissue_all(due, |file| file.role == CertificateRole::Ca);
@@ -97,18 +97,28 @@ impl Procedures for Kubeadm {
             commands.push(view.script_on_member(member, &script));
         }
         commands.extend(view.save_kubeconfig(due, "cat /etc/kubernetes/admin.conf"));
-        let mut text =
-            "These commands renew on the nodes below, then restart the control plane pods"
-                .to_owned();
-        text += match view.quorum_holds() {
-            true => " one node at a time, and wait for each API server to return.",
-            false => ".",
+        let order = if view.quorum_holds() {
+            " one node at a time"
+        } else {
+            ""
         };
-        text += match includes_ca(due) {
-            true => " The Kubernetes CA is usually as old as etcd's, and is not renewed here.",
-            false => " etcd uses the new files without a restart.",
-        };
-        Remedy::manual(format!("{text} {NEW_KUBECONFIG_NOTE}"), commands).with_effects(effects)
+        let text = format!(
+            "Renew the certificates with these commands, which then restart the control \
+                            plane pods{order}. {NEW_KUBECONFIG_NOTE}"
+        );
+        let remedy = Remedy::new(
+            Need::Procedure,
+            effects,
+            text,
+            commands.into_iter().map(Into::into),
+        );
+        match includes_ca(due) {
+            true => remedy.then(
+                "Check the Kubernetes CA, which is usually as old as etcd's and is not \
+                                 renewed here.",
+            ),
+            false => remedy,
+        }
     }
 
     /// Returns commands that back up `files`, run `edit` on them, and restart the kubelet and controllers.

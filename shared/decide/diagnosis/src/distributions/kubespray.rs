@@ -4,7 +4,7 @@
 
 use base::shell::quote;
 use planner::script::step;
-use planner::{Effect, Remedy};
+use planner::{Effect, Need, Remedy};
 
 use super::{Procedures, RemovalContext};
 use crate::procedures::{DueCertificates, includes_ca};
@@ -61,7 +61,13 @@ impl Procedures for Kubespray {
         let text = "Run the first command in your kubespray directory, with INVENTORY set to that of this \
                  cluster. It issues the certificates of all nodes and restarts etcd.";
         let command = format!("{PLAYBOOK} --tags etcd cluster.yml");
-        Remedy::manual(text, [command]).with_effects(view.effects(Effect::Start, &view.members))
+        Remedy::new(
+            Need::Procedure,
+            view.effects(Effect::Start, &view.members),
+            text,
+            [command.into()],
+        )
+        .untested_on("kubespray")
     }
 }
 

@@ -24,10 +24,10 @@ impl Procedures for OpenShift {
         "the static pod resources, which cluster-backup.sh saves"
     }
 
-    fn recovery(&self) -> Option<Remedy> {
-        Some(Remedy::manual(
+    fn recovery(&self) -> Option<(&'static str, Option<&'static str>)> {
+        Some((
             "shut down the other control-plane nodes and restore the quorum on that member's node",
-            ["sudo -E /usr/local/bin/quorum-restore.sh".to_owned()],
+            Some("sudo -E /usr/local/bin/quorum-restore.sh"),
         ))
     }
 }
@@ -35,9 +35,10 @@ impl Procedures for OpenShift {
 impl MemberProcedures for OpenShift {
     fn replace_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let (broken, peer, suffix) = (&repair.broken, &repair.peer, &repair.suffix);
-        let text = "OpenShift's etcd operator manages this member. Take a backup and run these commands. \
-                Newer releases also turn off the quorum guard and delete the member's secrets before \
-                the last one: see \"Replacing an unhealthy etcd member\" for your release.";
+        let text = "OpenShift's etcd operator manages this member, so take a backup and run these \
+                    commands. Newer releases also turn off the quorum guard and delete the member's \
+                    secrets before the last one: see \"Replacing an unhealthy etcd member\" for your \
+                    release.";
         let oc = oc(repair);
         let node = quote(broken.node);
         let on_node = |command: String| format!("{oc}debug node/{node} -- chroot /host {command}");
@@ -58,13 +59,13 @@ impl MemberProcedures for OpenShift {
                 broken.entry.id
             ),
         ];
-        Remedy::manual(text, [chain(commands)])
+        repair.replacement(text, [chain(commands)])
     }
 
     fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
-        let text = "Delete its Machine and its Node. The etcd operator then removes the member.";
+        let text = "Delete its Machine and its Node, so that the etcd operator removes the member.";
         let list_machines = oc(repair) + "get machines --namespace openshift-machine-api -o wide";
-        Remedy::manual(text, [list_machines])
+        repair.removal(text, [list_machines])
     }
 }
 

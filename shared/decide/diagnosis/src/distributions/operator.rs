@@ -13,22 +13,23 @@ impl Procedures for Operator {
         Some(self)
     }
 
-    fn recovery(&self) -> Option<Remedy> {
-        Some(Remedy::manual("follow its disaster recovery procedure", []))
+    fn recovery(&self) -> Option<(&'static str, Option<&'static str>)> {
+        Some(("follow its disaster recovery procedure", None))
     }
 }
 
 impl MemberProcedures for Operator {
-    fn replace_member(&self, _: &RepairContext<'_>) -> Remedy {
+    fn replace_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let text = "Take a backup, and replace the member as the documentation of its operator or chart \
-                    describes. Do not just delete its volume claim: that destroys the data, and in a \
-                    plain StatefulSet the member cannot rejoin. There, remove the member, set its \
-                    data aside, add it again, and start it with --initial-cluster-state=existing.";
-        Remedy::manual(text, [])
+                    describes. Do not just delete its volume claim, because that destroys the data.";
+        repair.replacement(text, []).then(
+            "In a plain StatefulSet, remove the member, set its data aside, add it again, and \
+                   start it with --initial-cluster-state=existing.",
+        )
     }
 
-    fn remove_member(&self, _: &RepairContext<'_>) -> Remedy {
+    fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let text = "Change the number of replicas as its documentation describes.";
-        Remedy::manual(text, [])
+        repair.removal(text, [])
     }
 }

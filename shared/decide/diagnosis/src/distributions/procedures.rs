@@ -4,8 +4,8 @@
 
 use base::shell::{join, quote};
 use model::{Distribution, Observation};
-use planner::Remedy;
 use planner::script::step;
+use planner::{Need, Remedy};
 
 use super::{
     RemovalContext, RepairContext, canonical, etcdadm, k0s, kops, kubeadm, kubespray, openshift,
@@ -65,8 +65,8 @@ pub trait Procedures {
     }
 
     /// Returns the distribution's own recovery procedure, if the distribution would undo a recovery by the
-    /// plugin. The remedy's text is a clause, which the caller puts into a sentence.
-    fn recovery(&self) -> Option<Remedy> {
+    /// plugin. The first value is a clause, which the caller puts into a sentence, and the second its command.
+    fn recovery(&self) -> Option<(&'static str, Option<&'static str>)> {
         None
     }
 
@@ -84,7 +84,7 @@ pub trait Procedures {
             "They are managed by {}, so follow its procedure for rotating certificates.",
             owner.name()
         );
-        Remedy::manual(text, [])
+        Remedy::new(Need::Procedure, [], text, [])
     }
 
     /// Returns the distribution's own procedure for an address change, if editing the files would not work.
@@ -121,7 +121,7 @@ pub trait Procedures {
     /// Warns if the generic steps were never run on this distribution: by default, if it manages the members.
     fn caveat(&self) -> Option<String> {
         self.manages_members()
-            .then(|| "\nWe have not run these steps on this distribution.".to_owned())
+            .then(|| planner::untested_on("this distribution"))
     }
 
     /// Returns a sentence to append to remedies that use etcdctl, if the nodes lack it.

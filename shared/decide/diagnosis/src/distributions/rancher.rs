@@ -7,7 +7,7 @@ pub mod reset;
 
 use base::shell::quote;
 use model::url::bracket_ipv6;
-use planner::{Activity, Effect, Remedy};
+use planner::{Activity, Effect, Need, Remedy};
 
 use super::{Procedures, RemovalContext};
 use crate::procedures::{DueCertificates, NEW_KUBECONFIG_NOTE, includes_ca};
@@ -66,18 +66,18 @@ impl Procedures for Rancher {
     /// Tells k3s users to install etcdctl. RKE2 has it in its etcd pod.
     fn etcdctl_note(&self) -> Option<&'static str> {
         (self.program == K3S.program)
-            .then_some(" k3s does not include etcdctl, so first install it where the command runs.")
+            .then_some("k3s does not include etcdctl, so first install it where the command runs.")
     }
 
     /// Warns that the steps are untested. The certificate renewal follows docs/cli/certificate.md
     /// in k3s-io/docs, and docs/security/certificates.md in rancher/rke2-docs.
     fn caveat(&self) -> Option<String> {
-        Some(format!("\nWe have not run these steps on {}.", self.name))
+        Some(planner::untested_on(self.name))
     }
 
     /// This applies only to nodes that Rancher provisioned. On others, `recover` prepares the restore.
-    fn recovery(&self) -> Option<Remedy> {
-        Some(Remedy::manual(reset::RESTORE_IN_RANCHER, []))
+    fn recovery(&self) -> Option<(&'static str, Option<&'static str>)> {
+        Some((reset::RESTORE_IN_RANCHER, None))
     }
 
     /// Restarts the servers, which renews their certificates, and saves a new kubeconfig.
@@ -97,7 +97,9 @@ impl Procedures for Rancher {
         let due = &due[..];
         if due.is_empty() {
             return Remedy::new(
-                "A server renews its certificates when it starts, so this needs no step of its own.",
+                Need::Procedure,
+                [],
+                "Leave the certificates as they are, because a server renews them when it starts.",
                 [],
             );
         }
@@ -129,19 +131,25 @@ impl Procedures for Rancher {
         let substitution = quote(&format!("s/127.0.0.1/{address}/"));
         let copy = format!("sed {substitution} /etc/rancher/{program}/{program}.yaml");
         commands.extend(view.save_kubeconfig(due, &copy));
-        let mut text = format!(
+        let text = format!(
             "A server renews its certificates when it starts, so restart the servers {order}. \
                  {NEW_KUBECONFIG_NOTE}"
         );
-        if includes_ca(due) {
-            text += &format!(
-                " A restart does not renew the CA. First prepare new CA files as the documentation of \
-                 {} describes, and load them with `{program} certificate rotate-ca --path DIRECTORY`.",
-                self.name
-            );
+        let effects = view.effects(Effect::Start, due.iter().map(|(member, _)| *member));
+        let remedy = Remedy::new(
+            Need::Procedure,
+            effects,
+            text,
+            commands.into_iter().map(Into::into),
+        )
+        .untested_on(self.name);
+        if !includes_ca(due) {
+            return remedy;
         }
-        text.extend(self.caveat());
-        Remedy::manual(text, commands)
-            .with_effects(view.effects(Effect::Start, due.iter().map(|(it, _)| *it)))
+        remedy.first(format!(
+            "A restart does not renew the CA. First prepare new CA files as the documentation of {} \
+             describes, and load them with `{program} certificate rotate-ca --path DIRECTORY`.",
+            self.name
+        ))
     }
 }

@@ -3,7 +3,7 @@
 //! The manual steps printed for RKE1, which runs etcd in Docker and reconciles the nodes with cluster.yml.
 
 use planner::script::{chain, step};
-use planner::{Effect, Remedy};
+use planner::{Effect, Need, Remedy};
 
 use super::{Procedures, RemovalContext};
 use crate::procedures::{DueCertificates, includes_ca};
@@ -51,8 +51,13 @@ impl Procedures for Rke1 {
             true => "rke cert rotate --rotate-ca",
             false => "rke cert rotate",
         };
-        Remedy::manual(text, [command.to_owned()])
-            .with_effects(view.effects(Effect::Start, &view.members))
+        Remedy::new(
+            Need::Procedure,
+            view.effects(Effect::Start, &view.members),
+            text,
+            [command.to_owned().into()],
+        )
+        .untested_on("RKE1")
     }
 
     /// Advises setting each moved member's data aside, then removing its node and adding it again. RKE treats
@@ -74,12 +79,11 @@ impl Procedures for Rke1 {
                 "{warning} The other members have no quorum, so RKE can use the new addresses only \
                  by restoring a snapshot, which loses the writes made after it."
             );
-            return Some(Remedy::manual(text, []));
+            return Some(Remedy::new(Need::Procedure, [], text, []));
         }
         let text = format!(
             "{warning} To keep the new address, run these commands, which take a backup and set the \
-             data of {} aside. Next, remove each moved node from cluster.yml and run `rke up`. Then \
-             add it with its new address, and run `rke up` a second time.",
+             data of {} aside.",
             labels(moved.clone())
         );
         // Move the data out of /var/lib/etcd, which RKE deletes on a removed host that it can still reach.
@@ -91,7 +95,13 @@ impl Procedures for Rke1 {
             ),
         ];
         let mut commands = vec![view.commands().snapshot_command().into()];
+        let effects = view.effects(Effect::Stop, moved.clone());
         commands.extend(moved.map(|member| view.script_on_member(member, &set_aside)));
-        Some(Remedy::manual(text, [chain(commands)]))
+        Some(
+            Remedy::new(Need::Procedure, effects, text, [chain(commands).into()])
+                .then("Remove each moved node from cluster.yml and run `rke up`.")
+                .then("Add it with its new address, and run `rke up` a second time.")
+                .untested_on("RKE1"),
+        )
     }
 }

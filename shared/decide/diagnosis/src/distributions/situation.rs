@@ -7,6 +7,7 @@ use base::shell::quote;
 use model::url::{bracket_ipv6, host};
 use model::{ListedMember, MemberObservation};
 use planner::script::step;
+use planner::{Effect, Need, Remedy};
 
 use crate::commands::Commands;
 use crate::distributions::HasProcedures as _;
@@ -145,4 +146,35 @@ impl<'a> RemovalContext<'a> {
 fn node_has_address(view: &ClusterView<'_>, name: &str, address: &str) -> bool {
     let mut nodes = view.observation.kubernetes.iter().flat_map(|it| &it.nodes);
     nodes.any(|node| node.name == name && node.addresses.iter().any(|it| it == address))
+}
+
+impl RepairContext<'_> {
+    pub(super) fn replacement(
+        &self,
+        text: impl Into<String>,
+        lines: impl IntoIterator<Item = String>,
+    ) -> Remedy {
+        let effects = self
+            .view
+            .member(self.broken.entry.id)
+            .map(|member| self.view.replacement_effects(member));
+        Remedy::new(
+            Need::NewData,
+            effects.unwrap_or_default(),
+            text,
+            lines.into_iter().map(Into::into),
+        )
+    }
+
+    pub(super) fn removal(&self, text: &str, lines: impl IntoIterator<Item = String>) -> Remedy {
+        let effects = self
+            .view
+            .effects(Effect::Stop, self.view.member(self.broken.entry.id));
+        Remedy::new(
+            Need::Attention,
+            effects,
+            text,
+            lines.into_iter().map(Into::into),
+        )
+    }
 }

@@ -25,10 +25,10 @@ impl Procedures for Talos {
         "the machine configuration, which has the CA keys and the encryption secret"
     }
 
-    fn recovery(&self) -> Option<Remedy> {
-        Some(Remedy::manual(
+    fn recovery(&self) -> Option<(&'static str, Option<&'static str>)> {
+        Some((
             "save that member's database, reset the control-plane nodes and bootstrap one of them from it. Add `--recover-skip-hash-check` if the file is a copy of the database and not a snapshot",
-            ["talosctl --nodes NODE bootstrap --recover-from FILE".to_owned()],
+            Some("talosctl --nodes NODE bootstrap --recover-from FILE"),
         ))
     }
 }
@@ -47,14 +47,14 @@ impl MemberProcedures for Talos {
             talosctl(peer, &format!("etcd remove-member {}", broken.entry.id)),
             talosctl(broken, reset),
         ];
-        Remedy::manual(text, [chain(commands)])
+        repair.replacement(text, [chain(commands)])
     }
 
     fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {
-        let text =
-            "If the node works, run `talosctl etcd leave` on it. If it is gone, run this command.";
+        let text = "If the node works, run `talosctl etcd leave` on it, and if it is gone, run this \
+                    command.";
         let remove = format!("etcd remove-member {}", repair.broken.entry.id);
-        Remedy::manual(text, [talosctl(&repair.peer, &remove)])
+        repair.removal(text, [talosctl(&repair.peer, &remove)])
     }
 }
 

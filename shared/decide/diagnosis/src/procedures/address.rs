@@ -8,7 +8,7 @@ use base::shell::quote;
 use model::url::{host, is_loopback};
 use model::{CertificateRole, Distribution, ProcessKind, ProcessState, Via};
 use planner::script::chain_if_any;
-use planner::{Command, Effect, Remedy};
+use planner::{Command, Effect, Need, Remedy};
 
 use crate::distributions::HasProcedures as _;
 use crate::view::{AddressChange, ClusterView, MemberView};
@@ -39,21 +39,22 @@ impl<'a> ClusterView<'a> {
                 "The simplest repair is to give each node its old address again, if that is still free."
             }
             (true, true) => {
-                "etcd is already configured for the new address. Make sure that the rest of its node is too."
+                "Make sure that the rest of the node is configured for the new address, as \
+                             etcd already is."
             }
-            (false, _) => "Correct the member list. The data is not changed.",
+            (false, _) => "Correct the member list, which changes no data.",
         });
         // The planner withholds any start with such settings, and says how to correct them.
         if restarted
             .iter()
-            .any(|it| self.start_safety(it).settings_repair(it.label()).is_some())
+            .any(|it| self.settings_repair(it).is_some())
         {
-            return Remedy::new(text, []).with_effects(self.restart_effects(&restarted));
+            return Remedy::new(Need::Procedure, self.restart_effects(&restarted), text, []);
         }
         if !restarted.is_empty()
             && let Some(remedy) = procedures.change_address(self, moves)
         {
-            return Remedy::new(format!("{text} {}", remedy.text), remedy.commands);
+            return remedy.first(text);
         }
         if let Some(step) = moves
             .iter()
@@ -64,52 +65,71 @@ impl<'a> ClusterView<'a> {
                 true => self.commands().health_command(),
                 false => self.commands().health_over_ssh(),
             };
-            let text = format!("{text} To keep the new address, {step} Then run the check again.");
-            return Remedy::new(text, [next_check]);
+            return Remedy::new(
+                Need::Procedure,
+                [],
+                format!("To keep the new address, {step} Then run the check again."),
+                [next_check],
+            )
+            .first(text);
         }
         let needs_recovery = self.needs_recovery_at_new_addresses();
-        if has_new_address && !needs_recovery {
-            text += " The following steps keep the new address, and all data.";
-        }
+
         let mut commands = self.address_change_commands(moves);
         let mut final_check = None;
         if needs_recovery {
-            text += " These steps need every node, because they recover the cluster.";
+            text += " To keep the new addresses, run these commands, which need every node because they \
+                     recover the cluster.";
             commands.push(self.recover_command_with("").into());
         } else if restarted.iter().any(|it| self.awaits_comparison(it)) {
-            text += " No member responds, so they leave etcd stopped. The dry run then compares the \
-                     members' files, and says how to continue.";
+            text += " To keep the new address, run these commands, which leave etcd stopped until the \
+                     dry run has compared the members' files.";
             commands.push(self.recover_dry_run_command().into());
         } else if commands.is_empty() {
             // Only the member list is outdated, and it cannot be updated without a quorum.
             commands.push(self.recover_dry_run_command().into());
         } else {
             if restarted.iter().any(|it| self.stays_stopped_after_move(it)) {
-                text += " They leave a member stopped unless its start is known to be safe, and the next check says how to continue.";
+                text += " These commands keep the new address and all data, and leave a member stopped \
+                         unless its start is known to be safe.";
+            } else if has_new_address {
+                text += " These commands keep the new address, and all data.";
             }
             final_check = Some(self.commands().health_command());
         }
-        if has_new_address {
-            text += &format!(
-                " Also change the address in {}.",
-                procedures.other_users_of_address()
-            );
-        }
-        text.extend(self.manual_restart_note(&restarted));
-        text.extend(procedures.caveat());
+
         let (stopped, started): (Vec<_>, Vec<_>) = restarted
             .iter()
             .copied()
             .partition(|it| self.stays_stopped_after_move(it));
-        Remedy::new(
+        let effects = [
+            self.effects(Effect::Stop, stopped),
+            self.effects(Effect::Start, started),
+        ]
+        .concat();
+        let script = chain_if_any(commands).map(Command::from);
+        let mut remedy = Remedy::new(
+            Need::Procedure,
+            effects,
             text,
-            chain_if_any(commands)
-                .map(Command::from)
-                .into_iter()
-                .chain(final_check),
-        )
-        .with_effects(self.effects(Effect::Stop, stopped))
-        .with_effects(self.effects(Effect::Start, started))
+            script.into_iter().chain(final_check),
+        );
+        let caveats = procedures
+            .etcdctl_note()
+            .map(str::to_owned)
+            .into_iter()
+            .chain(procedures.caveat());
+        remedy.caveat = caveats.reduce(|first, second| format!("{first} {second}"));
+        let elsewhere = has_new_address.then(|| {
+            format!(
+                "Also change the address in {}.",
+                procedures.other_users_of_address()
+            )
+        });
+        self.manual_restart_note(&restarted)
+            .into_iter()
+            .chain(elsewhere)
+            .fold(remedy, Remedy::then)
     }
 
     /// Advises stopping a member that must not reach its peers, unless it is already stopped.
@@ -129,11 +149,11 @@ impl<'a> ClusterView<'a> {
             "Do not change any address yet, because {} {reason}. Stop it, and run the check again.",
             member.label()
         );
-        let process = member.observed.process.as_ref();
-        let stop = process.and_then(|it| self.commands().stop_command(it));
         Some(Remedy::new(
+            Need::Procedure,
+            self.effects(Effect::Stop, [member]),
             text,
-            stop.map(Command::from)
+            self.stop_command(member)
                 .into_iter()
                 .chain([self.commands().health_command()]),
         ))
@@ -200,9 +220,8 @@ impl<'a> ClusterView<'a> {
             .is_some_and(|host| !host.settings_files.is_empty());
         if !paths.is_empty() {
             return Some(format!(
-                "first issue {} on {name} again, with {new} as a subject alternative name. No command \
-                 is printed, because no usable copy of the CA's key is on a member's node, or because \
-                 the file holds more than the certificate.",
+                "first issue {} on {name} again, with {new} as a subject alternative name (no command \
+                 can do that without the CA's key, or for a file that holds more than the certificate).",
                 paths.join(" and ")
             ));
         }
@@ -211,8 +230,8 @@ impl<'a> ClusterView<'a> {
         }
         if process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed() {
             return Some(format!(
-                "create the container of {name} again with {new} in its URLs and its certificates. \
-                 `docker-inspect-run {}` prints its command.",
+                "create the container of {name} again with {new} in its URLs and its certificates, from \
+                 the command that `docker-inspect-run {}` prints.",
                 quote(&process.name)
             ));
         }

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 
 use base::shell::quote;
 use model::{CertificateFile, CertificateRole, Distribution, MemberObservation, ProcessState, Via};
-use planner::Remedy;
 use planner::script::{chain, chain_if_any};
+use planner::{Need, Remedy};
 
 use crate::distributions::HasProcedures as _;
 use crate::view::{ClusterView, MemberView, group_labels_by, labels};
@@ -45,8 +45,10 @@ impl<'a> ClusterView<'a> {
                 self.commands().health_command(),
             ];
         } else if !matches!(self.observation.access.via, Via::Ssh | Via::Local) {
-            remedy.text += " With `--ssh USER@HOST`, this check also reads the certificate files \
-                            and detects the distribution.";
+            remedy = remedy.then(
+                "To get commands, run the check with `--ssh USER@HOST`, which reads \
+                                  the certificate files and detects the distribution.",
+            );
         }
         remedy
     }
@@ -64,12 +66,17 @@ impl<'a> ClusterView<'a> {
         }
         let listed = labels(self.voters());
         let text = format!(
-            "etcd runs on {unlisted}, outside the cluster of {listed}, and would exit once it reconnects. \
-                 After --force-new-cluster, it can hold writes that this cluster lacks. To keep that data, \
-                 stop {listed}, and repair the certificates before you try a recovery. \
-                 Otherwise, stop {unlisted}. Then run the check again to get the commands."
+            "Stop {unlisted}, which is outside the cluster and would exit once it \
+                            reconnects, and then run the check again. If it holds writes from before a \
+                            --force-new-cluster that you need, stop {listed} instead, and renew before \
+                            you try a recovery."
         );
-        Some(Remedy::new(text, [self.commands().health_command()]))
+        Some(Remedy::new(
+            Need::Procedure,
+            [],
+            text,
+            [self.commands().health_command()],
+        ))
     }
 
     pub(crate) fn may_have_expired_certificate(&self, member: &MemberView<'_>) -> bool {
@@ -88,58 +95,82 @@ impl<'a> ClusterView<'a> {
         let manual_members = labels(due.iter().filter(lacks_key).map(|(member, _)| *member));
         let mut commands = self.reissue_all(due, |file| file.role == CertificateRole::Ca);
         commands.extend(self.reissue_all(due, |file| file.role != CertificateRole::Ca));
-        let mut text = match manual_members.as_str() {
-            "" => "These commands sign them again on a node that has the CA's key.".to_owned(),
-            names => format!(
-                "Issue new certificates for {names} from the same CA. Commands are printed only if a \
-                 member's node has the CA's key beside its certificate, as NAME.key or NAME-key.pem."
-            ),
+        let text = match manual_members.as_str() {
+            "" => "Renew the certificates before you restart anything. These commands sign them again \
+                   on a node that has the CA's key.".to_owned(),
+            names => format!("Issue new certificates for {names} from the same CA. Commands are printed only if a \
+                 member's node has the CA's key beside its certificate, as NAME.key or NAME-key.pem."),
         };
-        let mut effects = Vec::new();
+        let (mut effects, mut later) = (Vec::new(), Vec::new());
         if !includes_ca(due) {
-            text += " etcd uses the new files without a restart. Renew the client certificates of \
-                     the API servers too.";
+            later.push(
+                "Renew the client certificates of the API servers too. etcd uses the new files \
+                        without a restart."
+                    .to_owned(),
+            );
         } else {
-            text += " etcd reads its CA only at startup, so restart the members afterwards, and \
-                     give the new CA file to every client.";
+            later.push("Give the new CA file to every client.".to_owned());
             // A stopped member needs no restart, and it may have been restored or forced.
             let mut members = Vec::from_iter(due.iter().map(|(member, _)| *member));
             members.retain(|member| member.process_state() != ProcessState::Exited);
             if members.len() < due.len() {
-                text +=
-                    " Leave stopped members stopped. The next check says whether they may start.";
+                later.push(
+                    "Leave stopped members stopped until a check says that they may start."
+                        .to_owned(),
+                );
             }
             effects = self.restart_effects(&members);
             if manual_members.is_empty() {
                 commands.extend(self.restart_commands(&members));
-                text.extend(self.manual_restart_note(&members));
+                later.extend(self.manual_restart_note(&members));
+            } else {
+                later.push(
+                    "Restart the running members one at a time, because etcd reads its CA only at \
+                     startup."
+                        .to_owned(),
+                );
             }
         }
-        Remedy::manual(text, commands).with_effects(effects)
+        let remedy = Remedy::new(
+            Need::Procedure,
+            effects,
+            text,
+            commands.into_iter().map(Into::into),
+        );
+        later.into_iter().fold(remedy, Remedy::then)
     }
 
     /// Advises a restart of the members that still trust the CA from before a renewal.
     pub(crate) fn ca_reload_remedy(&self, members: &[&MemberView<'_>]) -> Remedy {
         let health = self.commands().health_command();
         if let Some(text) = self.doubt_about_ca() {
-            return Remedy::new(text, [health]);
+            return Remedy::new(Need::Procedure, [], text, [health]);
         }
         if let Some(remedy) = self.renewal_prerequisite(members) {
             return remedy;
         }
-        let mut text = "etcd reads its CA only at startup. These commands verify the certificates with the new \
-                        CA, and then restart etcd. If the verification fails, restart nothing and put the old \
-                        CA file back. If the CA has a new key, first give every client a certificate from it."
-            .to_owned();
-        text.extend(self.manual_restart_note(members));
+        let text = "Once every client has a certificate that the new CA accepts, run these commands, \
+                    which verify the certificates and restart etcd. If the verification fails, restart \
+                    nothing and put the old CA file back.";
         let checks = self
             .members
             .iter()
             .filter_map(|it| self.verify_ca_command(it));
         let steps = chain_if_any(checks.chain(self.restart_commands(members)).collect());
-        Remedy::new(text, steps.map(Into::into).into_iter().chain([health]))
-            .with_effects(self.cure_effects(members.iter().copied()))
-            .with_effects(self.restart_effects(members))
+        let effects = [
+            self.cure_effects(members.iter().copied()),
+            self.restart_effects(members),
+        ]
+        .concat();
+        let remedy = Remedy::new(
+            Need::Procedure,
+            effects,
+            text,
+            steps.map(Into::into).into_iter().chain([health]),
+        );
+        self.manual_restart_note(members)
+            .into_iter()
+            .fold(remedy, Remedy::then)
     }
 
     /// Says why the members may not trust each other after a restart. A CA with a new key can have the old name.
@@ -148,8 +179,8 @@ impl<'a> ClusterView<'a> {
         if groups.len() > 1 {
             let groups = Vec::from_iter(groups.values().map(|names| names.join(", ")));
             return Some(format!(
-                "Restart nothing. The CA on {} has another key than the one on {}, so a restart could disconnect \
-                 a member. Put the old CA file and certificates back, or finish the change of CA by hand.",
+                "Restart nothing, because the CA on {} has another key than the one on {}. Put the old \
+                 CA file and certificates back, or finish the change of CA by hand.",
                 groups[0],
                 groups[1..].join(" or ")
             ));
@@ -165,9 +196,9 @@ impl<'a> ClusterView<'a> {
         let bundled = labels(self.members.iter().filter(has_bundle));
         if !bundled.is_empty() {
             return Some(format!(
-                "No restart is printed, because the CA file on {bundled} is a bundle, which was not compared. Make \
-                 sure that each node's CA file verifies the certificates of all nodes, and that \
-                 force-new-cluster is not set. Then restart one member at a time."
+                "No restart is printed, because the CA file on {bundled} is a bundle, which was not \
+                 compared. Make sure that each node's CA file verifies the certificates of all nodes, \
+                 and that force-new-cluster is not set, and then restart one member at a time."
             ));
         }
         let unread = labels(self.members.iter().filter(|it| {
@@ -175,12 +206,9 @@ impl<'a> ClusterView<'a> {
                 it.observed.client_tls.value().is_some() || self.running_evidence(it).is_some();
             is_running && ca_keys(it.observed).is_none()
         }));
-        (!unread.is_empty()).then(|| {
-            format!(
-                "Restart nothing yet, because the CA could not be compared with that of {unread}. Run the check \
-                 with `--ssh` for every node."
-            )
-        })
+        (!unread.is_empty())
+            .then(|| format!("Restart nothing yet, because the CA could not be compared with that of {unread}. Run the check \
+                 with `--ssh` for every node."))
     }
 
     /// All nodes have the same CA keys, so a certificate that passes on its own node passes on the others.

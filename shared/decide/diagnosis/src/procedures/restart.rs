@@ -37,12 +37,10 @@ impl ClusterView<'_> {
                 .copied()
                 .filter(|it| self.needs_manual_restart(it)),
         );
-        (!names.is_empty()).then(|| {
-            format!(
-                " The commands do not restart {names}, whose unit could not be interpreted. Afterwards, make \
-                 sure that nothing sets force-new-cluster there, reload systemd and restart etcd yourself."
-            )
-        })
+        (!names.is_empty())
+            .then(|| format!("The commands do not restart {names}, whose unit could not be interpreted. \
+                              Afterwards, make sure that nothing sets force-new-cluster there, reload \
+                              systemd and restart etcd yourself."))
     }
 
     /// Returns the commands that restart a member's unit. `restart` needs a member that responds to it.

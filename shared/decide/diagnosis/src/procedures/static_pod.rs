@@ -32,9 +32,9 @@ pub(crate) fn static_pod_stop_script() -> String {
 /// Says how to let the plugins check the member. Moving the manifest back would start it unchecked.
 pub fn moved_manifest_hint() -> String {
     format!(
-        "If etcd was stopped on kubeadm by moving its manifest, and that file was not found, move it to \
-         {STOPPED_MANIFEST}, creating the directory if necessary. etcd then stays stopped, \
-         and its data can be checked."
+        "If etcd was stopped on kubeadm by moving its manifest, and that file was not found, move \
+             it to {STOPPED_MANIFEST}, creating the directory if necessary, so that etcd stays stopped \
+             while its data is checked."
     )
 }
 

@@ -3,7 +3,7 @@
 //! A finding is one problem in a health report, with its evidence and its remedy.
 
 use model::MemberId;
-use planner::{Need, Remedy};
+use planner::Remedy;
 use serde::{Deserialize, Serialize};
 
 /// The id of a rule or of a log signature. The signatures are data, so this is not an enum.
@@ -112,8 +112,7 @@ pub struct Finding {
     pub evidence: Vec<Evidence>,
     /// The reason for the problem, as one sentence.
     pub cause: String,
-    #[serde(skip)]
-    pub need: Need,
+
     /// A rule proposes this as if nothing else were wrong. In a report, it holds what the planner made of that.
     pub remedy: Remedy,
     /// The issue or documentation page that has more details.

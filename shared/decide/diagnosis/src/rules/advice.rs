@@ -25,12 +25,14 @@ impl<'a> ClusterView<'a> {
     pub(super) fn advise_replacement(&self, finding: Finding, member: &MemberView<'_>) -> Finding {
         let mut finding = finding.needing(Need::NewData);
         if !self.belongs_to_cluster(member) {
-            return finding.blocked(format!(
-                "{NOT_YET}: its settings and its log do not show that it belonged to this \
-                 cluster. On its node, `kubectl etcd-health db DIRECTORY` shows what its files hold. If you \
-                 know that it was a member, run the `node` command of etcd-replace with its name and \
-                 `--dry-run`. If it belongs to another cluster, keep its data, and leave its node out of \
-                 the access flags for this one."), None);
+            return finding
+                .blocked(format!(
+                    "{NOT_YET}: its settings and its log do not show that it belonged to this cluster. \
+                     Run `kubectl etcd-health db DIRECTORY` on its node to see what its files hold."
+                ))
+                .then("If it was a member, run the `node` command of etcd-replace with its name and \
+                       `--dry-run`. If it belongs to another cluster, keep its data, and leave its node \
+                       out of the access flags.");
         }
         // An unreachable member may still be working, with two exceptions. If its node's kubelet depends on
         // it, the member's failure explains why the node is unreachable. If it logs another cluster id, it is
@@ -43,7 +45,7 @@ impl<'a> ClusterView<'a> {
             let text = format!(
                 "{NOT_YET}: it is unreachable and may still be running. Check its node first."
             );
-            return finding.blocked(text, None);
+            return finding.blocked(text);
         }
         let candidate = self.candidate(member);
         let mut commands = vec![self.replace_command(member, /* also_remove */ &[])];
@@ -52,35 +54,30 @@ impl<'a> ClusterView<'a> {
             .as_ref()
             .and_then(|_| self.joint_replacement(&candidate))
         {
-            (finding.remedy.text, commands, blocker) = (joint.text, joint.commands, None);
+            ((finding.remedy.text, commands), blocker) = (joint, None);
         }
-        let finding = finding.with_effects(
-            [Effect::Stop, Effect::Start]
-                .map(|it| self.effects(it, [member]))
-                .concat(),
-        );
+        let finding = finding.with_effects(self.replacement_effects(member));
         let finding = self.add_replacement(finding, member, &candidate, commands);
         let Some(blocker) = blocker else {
             return finding;
         };
-        let Refusal {
-            id,
-            sentence,
-            remedy,
-            ..
-        } = &blocker;
-        let text = match id {
-            RefusalId::QuorumLost => format!("{NOT_YET}: {sentence}."),
-            _ => format!("{NOT_YET}: {sentence} ({id}). {remedy}"),
-        };
-        let removed = self.effects(Effect::Stop, (*id == RefusalId::Nospace).then_some(member));
-        let mut finding = finding.blocked(text, Some(blocker)).with_effects(removed);
+
+        let removed = self.effects(
+            Effect::Stop,
+            (blocker.id == RefusalId::Nospace).then_some(member),
+        );
+        let mut finding = finding.blocked_by(NOT_YET, &blocker).with_effects(removed);
         // Only our own operation checks again that the blockers are gone, so no other command is printed early.
         if let Some(later) = &mut finding.remedy.later
             && (candidate.managed_by().is_some() || candidate.has_target_blocker())
         {
-            let text = "Then run the check again, which says how to repair this member.";
-            **later = Remedy::new(text, [self.commands().health_command()]);
+            let text = "Then run the check again to get the commands that replace this member.";
+            **later = Remedy::new(
+                Need::Attention,
+                [],
+                text,
+                [self.commands().health_command()],
+            );
         }
         finding
     }
@@ -93,10 +90,9 @@ impl<'a> ClusterView<'a> {
         commands: Vec<Command>,
     ) -> Finding {
         // If the distribution has its own way to replace a member, advise that instead.
-        if let Some(procedure) = candidate.distribution_procedure() {
-            return finding
-                .with_remedy(procedure.text)
-                .with_commands(procedure.commands);
+        if let Some(mut remedy) = candidate.distribution_procedure() {
+            remedy.prepend_commands(&finding.remedy.commands);
+            return Finding { remedy, ..finding };
         }
         let mut finding = finding.with_commands(commands);
 
@@ -110,20 +106,21 @@ impl<'a> ClusterView<'a> {
             finding = self.offer_recovery_from_member(finding, member);
         }
         if let Some(blocker) = blocked_by(RefusalId::VoterBesideOne) {
-            finding.remedy.text += &format!(
-                " One voting member is left. {} Otherwise, the replacement asks you to accept that risk.",
+            finding.remedy = finding.remedy.first(format!(
+                "{} Otherwise, the replacement asks you to accept the risk of adding a voter beside the \
+                 only one.",
                 blocker.remedy
-            );
+            ));
         }
         if self.is_in_compose() {
-            finding.remedy.text += " The old container stays in its Compose project, so check again afterwards, and remove it before you use Compose again.";
-            finding = finding.with_command(self.commands().health_command());
+            finding = finding.with_command(self.commands().health_command()).then(
+                "Remove the old container before you use Compose again, because it stays in its \
+                       Compose project.",
+            );
         }
         if self.needs_ssh(member) {
-            if self.kubelet_depends_on(member) {
-                finding.remedy.text += " Its kubelet depends on this member, so ssh is required.";
-            }
-            finding.remedy.text += &format!(" {SSH_USER_HINT}");
+            finding.remedy.caveat =
+                Some(format!("For this node, ssh is required. {SSH_USER_HINT}"));
         }
         self.offer_retirement(finding, member)
     }
@@ -158,8 +155,10 @@ impl<'a> ClusterView<'a> {
             .needing(Need::NewData)
             .with_command(self.replace_command(member, &[]));
         let mut finding = self.offer_recovery_from_member(finding, member);
-        let warning = "First check that the cluster that answers has your data, because it may have been started empty. ";
-        finding.remedy.text.insert_str(0, warning);
+        finding.remedy = finding.remedy.first(
+            "First check that the cluster that answers has your data, because it may have been \
+                    started empty.",
+        );
         finding
     }
 
@@ -172,8 +171,8 @@ impl<'a> ClusterView<'a> {
             member: member.cli_name(),
         };
         let retire = Choice::new(
-            "Retire the machine. This stops etcd and sets its data aside. Then leave the machine \
-             out of your access flags.",
+            "Retire the machine, which stops etcd and sets its data aside. Then leave the machine out \
+             of your access flags.",
             [Command::run(remove, &self.node_access(member))],
         );
         with_alternative_to_joining(finding, "Add it to the cluster again.", retire)
@@ -199,13 +198,14 @@ impl<'a> ClusterView<'a> {
                 (text, vec![command])
             }
             // Another tool manages the members, and the blocker says how to remove one with it.
-            Some(Err(blocker)) if blocker.id == RefusalId::NotOursToChange => (
-                format!(
-                    "Only if the machine is permanently gone: {}",
-                    blocker.remedy
-                ),
-                blocker.commands,
-            ),
+            Some(Err(blocker)) if blocker.id == RefusalId::NotOursToChange => {
+                let remedy = blocker.to_remedy();
+                finding.remedy.caveat = remedy.caveat;
+                (
+                    format!("Only if the machine is permanently gone: {}", remedy.text),
+                    remedy.commands,
+                )
+            }
             _ => return finding,
         };
         // A host that answers may be the same machine, so a removal must not be the only command.
@@ -220,7 +220,8 @@ impl<'a> ClusterView<'a> {
             ));
         }
         if finding.remedy.commands.is_empty() {
-            finding.remedy.text += &format!(" {text}");
+            let check = std::mem::replace(&mut finding.remedy.text, text);
+            finding.remedy = finding.remedy.first(check);
             return finding.with_commands(commands);
         }
         finding.with_alternative(
@@ -282,7 +283,7 @@ impl<'a> ClusterView<'a> {
     /// Returns the text and commands that replace several members together. Older releases need this, because
     /// they add no member while another is down. Returns `None` unless the other unhealthy voters have all
     /// lost their data and nothing else blocks it. `blocked` is the refused replacement of one of them.
-    fn joint_replacement(&self, blocked: &Candidate<'_>) -> Option<Remedy> {
+    fn joint_replacement(&self, blocked: &Candidate<'_>) -> Option<(String, Vec<Command>)> {
         // A distribution that manages the members would undo it.
         if blocked.managed_by().is_some() {
             return None;
@@ -306,11 +307,11 @@ impl<'a> ClusterView<'a> {
         let mut commands = vec![self.replace_command(target, &candidate.also_remove)];
         commands.extend(rest.iter().map(|m| self.replace_command(m, &[])));
         let text = format!(
-            "Replace {} in this order. This etcd version cannot add a member while another is \
-             down, so the first command removes all of them.",
+            "Replace {} in this order: the first command removes all of them, because this etcd version \
+             cannot add a member while another is down.",
             labels(broken)
         );
-        Some(Remedy::new(text, commands))
+        Some((text, commands))
     }
 
     pub fn replace_command(&self, member: &MemberView<'_>, also_remove: &[String]) -> Command {

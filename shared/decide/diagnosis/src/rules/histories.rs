@@ -87,26 +87,27 @@ impl ClusterView<'_> {
     /// Offers a recovery from each history. If a member does not answer, its history is unknown, so
     /// this advises `recover --dry-run`, which reads the files.
     pub(super) fn advise_histories(&self, mut finding: Finding) -> Finding {
-        (finding.need, finding.remedy) = (Need::DataChoice, Remedy::default());
         let histories = self.histories();
         let answering = self.members.iter().filter(|m| m.observed.answered());
         // A separately restored member lists only itself, so only its settings reveal peers that are silent.
         let has_unseen_peer = self.members_to_reunite().len() > answering.count();
         if self.silent_related_members().next().is_some() || has_unseen_peer {
-            let text = format!(
-                "{CHOOSE_DATA_TEXT} A member that does not answer may have the newest data. The dry run reads \
-                 the files of all members, and prints each choice with what it loses."
-            );
-            finding.remedy = Remedy::new(text, [self.recover_dry_run_command()]);
+            let text = "Keep clients from writing, and choose which data to keep from what this dry run \
+                        prints. A member that does not answer may have the newest data.";
+            finding.remedy =
+                Remedy::new(Need::DataChoice, [], text, [self.recover_dry_run_command()]);
             return finding;
         }
         let choices = histories
             .iter()
             .map(|history| self.recovery_choice_with_loss(history));
-        finding
-            .with_remedy(self.choice_introduction())
-            .with_choices(choices)
-            .with_effects(self.effects(Effect::Start, &self.members))
+        finding.remedy = Remedy::new(
+            Need::DataChoice,
+            self.effects(Effect::Start, &self.members),
+            self.choice_introduction(),
+            [],
+        );
+        finding.with_choices(choices)
     }
 
     /// Offers two choices: replace the member as `finding` advises, or recover from its data.
@@ -141,8 +142,9 @@ impl ClusterView<'_> {
             && others.iter().all(|other| newest.has_all_writes_of(other))
         {
             return format!(
-                "The data of {} includes every write to a key that the other running members have, \
-                 so use it as the source unless you want to go back to older data. {CHOOSE_DATA_TEXT}",
+                "Keep clients from writing, and choose which data to keep. The data of {} includes \
+                 every write to a key that the other running members have, so use it as the source \
+                 unless you want to go back to older data.",
                 newest.names()
             );
         }

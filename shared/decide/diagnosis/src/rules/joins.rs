@@ -4,6 +4,7 @@
 //! families call this for a member that was added but never started, for an etcd that is missing from the
 //! member list (*unlisted*), and for a cluster with too few voters.
 
+use base::plugin::Plugin;
 use base::shell::quote;
 use model::{ProcessState, Via};
 use planner::{Choice, Command, Need, RefusalId};
@@ -55,7 +56,8 @@ impl ClusterView<'_> {
                 ))
                 .with_command(self.commands().health_command()),
             None => {
-                let text = "The `node` command sets any old data aside, and starts the member with the current member list.";
+                let text = "Finish the join, which sets any old data aside and starts the member with \
+                            the current member list.";
                 self.advise_replacement(finding.with_remedy(text), member)
             }
         };
@@ -65,15 +67,16 @@ impl ClusterView<'_> {
 
     pub(super) fn offer_to_cancel_join(
         &self,
-        finding: Finding,
+        mut finding: Finding,
         member: &MemberView<'_>,
     ) -> Finding {
         let cancel = match self.try_remove_command(member) {
             Some(Ok(remove)) => Choice::new("Cancel the join.", [remove]),
-            Some(Err(blocker)) if blocker.id == RefusalId::NotOursToChange => Choice::new(
-                format!("Cancel the join. {}", blocker.remedy),
-                blocker.commands,
-            ),
+            Some(Err(blocker)) if blocker.id == RefusalId::NotOursToChange => {
+                let remedy = blocker.to_remedy();
+                finding.remedy.caveat = remedy.caveat;
+                Choice::new(format!("Cancel the join. {}", remedy.text), remedy.commands)
+            }
             _ => return finding,
         };
         finding.with_alternative("Finish the join.", cancel)
@@ -151,7 +154,9 @@ impl ClusterView<'_> {
             let label = format!(
                 "If {name} should be a member and {host} is still its address, include its node in the check."
             );
-            let command = self.command_including_node(&missing, "kubectl etcd-health");
+            let command = self
+                .flags_including_node(&missing)
+                .map(|flags| Plugin::Health.line_with("", &flags));
             choices.push(Choice::new(label, command.map(Command::check)));
         }
         if choices.is_empty() {

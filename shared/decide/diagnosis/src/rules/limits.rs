@@ -48,8 +48,7 @@ pub(super) fn name_limits(view: &ClusterView<'_>, finding: &mut Finding) {
     }
     if !limits.is_empty() {
         if finding.id == reachability::NO_ANSWER.id {
-            finding.remedy.text +=
-                " Check its limits too. With `--ssh`, this check measures whether it reaches them.";
+            finding.remedy.text += " Check its limits too, which a check with `--ssh` measures.";
         }
         finding.cause += &format!("; it runs with {}", sanitize(&limits.join(", and ")));
     }

@@ -7,6 +7,7 @@
 use base::human::human_time;
 use etcd_logs::Finding as LogFinding;
 use model::Metrics;
+use planner::Need;
 
 use super::histogram::{Window, window};
 use super::latency::{Latency, age_seconds};
@@ -22,6 +23,7 @@ pub(super) const SLOW_EARLIER: Rule = Rule {
                 that it continues",
     authority: "kubectl-etcd",
     meaning: "The cause can only be measured while the member is slow.",
+    need: Need::Attention,
     remedy: "Check what ran on the node at that time. If it recurs, keep a check running with \
              `--watch`.",
     reference: "docs/guides/slow.md",

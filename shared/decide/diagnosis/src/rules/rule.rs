@@ -5,10 +5,11 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 
-use planner::{Choice, Command, Effect, MemberIndex, Need, Refusal, Remedy};
+use planner::{Choice, Command, Effect, MemberIndex, Need, Refusal, RefusalId, Remedy};
 
+use crate::distributions::HasProcedures as _;
 use crate::report::{Evidence, Finding, FindingId, Severity, Subject};
-use crate::view::MemberView;
+use crate::view::{ClusterView, MemberView};
 
 /// The levels of [`Finding::rank`]. An offset, as in `CAUSE + 2`, orders the rules within a level.
 /// A member's findings are merged into the one with the highest rank. Those below [`rank::SYMPTOM`]
@@ -42,7 +43,9 @@ pub struct Rule {
     /// The source of the threshold.
     pub authority: &'static str,
     pub meaning: &'static str,
-    /// What to do in general.
+    /// What the remedy provides. The planner derives its effect on the finding's own member from this.
+    pub need: Need,
+    /// What to do in general, in one or two sentences.
     pub remedy: &'static str,
     pub reference: &'static str,
 }
@@ -56,8 +59,7 @@ impl Rule {
             title: self.title.to_owned(),
             evidence: Vec::new(),
             cause: cause.into(),
-            need: Need::Attention,
-            remedy: Remedy::new(self.remedy, []),
+            remedy: Remedy::new(self.need, [], self.remedy, []),
             reference: self.reference.to_owned(),
             symptoms: Vec::new(),
             rank: self.rank,
@@ -121,7 +123,7 @@ impl Finding {
     }
 
     pub(crate) fn needing(mut self, need: Need) -> Self {
-        self.need = need;
+        self.remedy.need = need;
         self
     }
 
@@ -130,36 +132,79 @@ impl Finding {
         self
     }
 
-    /// Says why the operation that would help cannot run. The remedy so far is kept for later, if the other
-    /// steps of a plan can remove the blocker.
-    pub(crate) fn blocked(mut self, text: String, blocker: Option<Refusal>) -> Self {
-        let can_wait = blocker
-            .as_ref()
-            .is_some_and(|it| it.id.awaits_other_steps());
-        // The finding about the quorum says how to restore it.
-        let blocker = blocker.filter(|it| it.id != planner::RefusalId::QuorumLost);
+    /// Says why the operation that would help cannot run.
+    pub(crate) fn blocked(mut self, text: impl Into<String>) -> Self {
         self.remedy = Remedy {
             is_blocked: true,
-            later: can_wait.then(|| Box::new(self.remedy)),
-            ..Remedy::new(text, blocker.into_iter().flat_map(|it| it.commands))
+            ..Remedy::new(self.remedy.need, [], text, [])
         };
         self
     }
 
-    pub(crate) fn with_command(self, command: impl Into<Command>) -> Self {
-        self.with_commands([command.into()])
+    /// Advises the blocker's remedy instead. The remedy so far is kept for later, if the other steps of a plan
+    /// can remove the blocker.
+    pub(crate) fn blocked_by(mut self, warning: &str, blocker: &Refusal) -> Self {
+        let (need, mut remedy) = (self.remedy.need, blocker.to_remedy());
+        let reason = format!("{warning}: {} ({}).", blocker.sentence, blocker.id);
+        if blocker.id == RefusalId::QuorumLost {
+            // The finding about the quorum says how to restore it.
+            remedy = Remedy::new(need, [], format!("{warning}: {}.", blocker.sentence), []);
+        } else if blocker.actions.is_some() {
+            remedy = remedy.first(reason);
+        } else {
+            remedy.text = format!("{reason} {}", remedy.text);
+        }
+        let later = blocker
+            .id
+            .awaits_other_steps()
+            .then(|| Box::new(self.remedy));
+        self.remedy = Remedy {
+            need,
+            is_blocked: true,
+            later,
+            ..remedy
+        };
+        self
     }
 
-    /// Appends commands to run, whichever choice is made.
-    pub(crate) fn with_commands(
-        mut self,
-        commands: impl IntoIterator<Item = impl Into<Command>>,
+    pub(crate) fn then(mut self, text: impl Into<String>) -> Self {
+        self.remedy = self.remedy.then(text);
+        self
+    }
+
+    pub(crate) fn with_command(self, command: Command) -> Self {
+        self.with_commands([command])
+    }
+
+    /// Appends commands that only read, or that check the cluster themselves.
+    pub(crate) fn with_commands(mut self, commands: impl IntoIterator<Item = Command>) -> Self {
+        self.remedy.append_commands(commands);
+        self
+    }
+
+    /// Appends commands of other programs, which check nothing.
+    pub(crate) fn with_script(
+        self,
+        effects: impl IntoIterator<Item = (MemberIndex, Effect)>,
+        lines: impl IntoIterator<Item = String>,
     ) -> Self {
-        for command in commands.into_iter().map(Into::into) {
-            for choice in &mut self.remedy.choices {
-                choice.commands.push(command.clone());
-            }
-            self.remedy.commands.push(command);
+        self.with_effects(effects.into_iter().collect())
+            .with_commands(lines.into_iter().map(Command::from))
+    }
+
+    /// Appends etcdctl commands that start and stop no member.
+    pub(crate) fn with_etcdctl(
+        mut self,
+        view: &ClusterView<'_>,
+        lines: impl IntoIterator<Item = String>,
+    ) -> Self {
+        for line in lines {
+            self.remedy.caveat = view
+                .observation
+                .procedures()
+                .etcdctl_note()
+                .map(str::to_owned);
+            self = self.with_script([], [line]);
         }
         self
     }

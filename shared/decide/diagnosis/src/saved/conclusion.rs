@@ -5,9 +5,10 @@
 use std::collections::BTreeMap;
 
 use base::human::pluralize;
+use base::plugin::Plugin;
 use etcd_logs::{MemberLog, Platform};
 use model::{Alarm, ClusterId, MemberId};
-use planner::Remedy;
+use planner::{Need, Remedy};
 use serde::Serialize;
 
 use super::answers::{Answer, EtcdctlOutput};
@@ -278,13 +279,18 @@ fn remedy(verdict: Verdict, platform: Option<Platform>) -> Option<Remedy> {
     const CHECK: &str = "Saved files can be outdated, so check the cluster before you change it:";
     let (text, command) = match (verdict, platform) {
         (Verdict::Healthy, _) => return None,
-        (_, Some(Platform::Talos)) => (CHECK, "talosctl etcd status"),
-        (_, Some(Platform::Workload)) => (CHECK, "etcdctl endpoint status --cluster"),
+        (_, Some(Platform::Talos)) => (CHECK, "talosctl etcd status".to_owned()),
+        (_, Some(Platform::Workload)) => (CHECK, "etcdctl endpoint status --cluster".to_owned()),
         (Verdict::QuorumLost, _) => (
             "Keep every data directory. This command changes nothing, and shows how to restore the quorum:",
-            "kubectl etcd-replace recover --dry-run",
+            Plugin::Replace.line("recover --dry-run"),
         ),
-        _ => (CHECK, "kubectl etcd-health"),
+        _ => (CHECK, Plugin::Health.line("")),
     };
-    Some(Remedy::manual(text, [command.to_owned()]))
+    Some(Remedy::new(
+        Need::Attention,
+        [],
+        text,
+        [planner::Command::read(command)],
+    ))
 }

@@ -10,7 +10,7 @@ use model::{
     AccessReport, Alarm, ClusterId, ListSource, ListedMember, MemberId, MemberObservation,
     OBSERVATION_SCHEMA, Observation, Probe, ProbeErrorKind, ReadProbe, ResponseHeader, Via,
 };
-use planner::Remedy;
+use planner::{Need, Remedy};
 
 use super::roster::{Roster, SavedMember, SavedState};
 use crate::report::{Finding, Severity};
@@ -100,7 +100,12 @@ impl Roster {
         });
         for finding in &mut findings {
             let rule = catalogue().find(|(_, rule)| finding.id == rule.id);
-            finding.remedy = Remedy::new(rule.map_or("", |(_, rule)| rule.remedy), []);
+            finding.remedy = Remedy::new(
+                Need::Attention,
+                [],
+                rule.map_or("", |(_, rule)| rule.remedy),
+                [],
+            );
         }
         findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         findings

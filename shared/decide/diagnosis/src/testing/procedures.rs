@@ -6,7 +6,7 @@ use model::{
     CertificateRole, CgroupDriver, Distribution, MemberObservation, Observation, Probe,
     ProbeErrorKind, ProcessObservation, ProcessState,
 };
-use planner::{Refusal, RefusalId, Remedy};
+use planner::{Need, Refusal, RefusalId, Remedy};
 
 use super::nodes::{
     CORRUPT_DB_PANIC, all_expired, cluster_over_ssh, expire, host, set_addresses,
@@ -41,7 +41,7 @@ pub fn all(distribution: Option<Distribution>) -> Vec<(&'static str, Remedy)> {
         observation
     };
     let advice = |observation| findings(observation).remove(0).remedy;
-    let text = |text: String| Remedy::new(text, []);
+    let text = |text: String| Remedy::new(Need::Attention, [], text, []);
 
     let damaged = with(|it| crash_loop(member_mut(it, 2), &[CORRUPT_DB_PANIC]));
     let gone = with(|it| {
@@ -104,9 +104,15 @@ pub fn all(distribution: Option<Distribution>) -> Vec<(&'static str, Remedy)> {
     ));
     let procedures = full.procedures();
     all.push(("backup", text(procedures.extra_backup_items().to_owned())));
-    if let Some((distribution, own)) = distribution.zip(procedures.recovery()) {
-        let mut refusal =
-            Refusal::new(RefusalId::NotOursToChange, "", own.text).with_commands(own.commands);
+    if let Some((distribution, (clause, command))) = distribution.zip(procedures.recovery()) {
+        let own = Remedy::new(
+            Need::Attention,
+            [],
+            clause,
+            command.map(|line| line.to_owned().into()),
+        )
+        .untested_on(distribution.name());
+        let mut refusal = Refusal::from_remedy(RefusalId::NotOursToChange, "", own);
         if distribution.joins_automatically() {
             refusal.steps = restore_steps(distribution, "/var/snap shots/daily.zip");
         }
@@ -121,25 +127,34 @@ pub fn all(distribution: Option<Distribution>) -> Vec<(&'static str, Remedy)> {
 }
 
 fn refusal_as_remedy(refusal: Refusal) -> Remedy {
-    let mut text = [std::slice::from_ref(&refusal.remedy), &refusal.steps]
+    let text = [std::slice::from_ref(&refusal.remedy), &refusal.steps]
         .concat()
         .join("\n");
-    text.extend(refusal.caveat());
-    Remedy::new(text, refusal.commands)
+
+    Remedy::new(Need::Attention, [], text, refusal.commands)
 }
 
 /// Returns the general remedy of every rule and log signature, with its id.
 pub fn catalogue_remedies() -> Vec<(&'static str, Remedy)> {
     let mut all = Vec::from_iter(
-        crate::rules::catalogue().map(|(_, rule)| (rule.id, Remedy::new(rule.remedy, []))),
+        crate::rules::catalogue()
+            .map(|(_, rule)| (rule.id, Remedy::new(Need::Attention, [], rule.remedy, []))),
     );
-    all.push(("quorum-lost", Remedy::new(RESTORE_STEPS.join(" "), [])));
+    all.push((
+        "quorum-lost",
+        Remedy::new(Need::Attention, [], RESTORE_STEPS.join(" "), []),
+    ));
     for signature in etcd_logs::catalogue().unwrap().signatures() {
         let texts = signature.rancher_remedy.iter().chain([&signature.remedy]);
         all.extend(texts.map(|text| {
             (
                 signature.id.as_str(),
-                Remedy::manual(text, signature.command.clone()),
+                Remedy::new(
+                    Need::Attention,
+                    [],
+                    text,
+                    signature.command.clone().map(Into::into),
+                ),
             )
         }));
     }

@@ -54,18 +54,16 @@ impl ClusterView<'_> {
         missing
     }
 
-    /// Returns `command` with the user's access flags, plus the flag that reaches the node of `missing`.
+    /// Returns the user's access flags, plus the flag that reaches the node of `missing`.
     /// `None` if that node was already checked, or if its flag cannot be derived.
-    pub fn command_including_node(&self, missing: &MissingMember, command: &str) -> Option<String> {
-        let (flag, via) = (missing.flag.as_ref()?, self.observation.access.via);
-        // `--via` is dropped, because the added flag may belong to another access method.
-        let command = self.commands().without_via(command, via);
+    pub fn flags_including_node(&self, missing: &MissingMember) -> Option<Vec<String>> {
+        let flag = missing.flag.as_ref()?;
         let mut unlisted = self.members.iter().filter(|it| it.listed().is_none());
         let is_included = unlisted.any(|it| {
             let checked_host = host(it.label()).and_then(|host| host.rsplit('@').next());
             checked_host == Some(&missing.host) || checked_host == Some(&missing.name)
         });
-        (!is_included).then(|| format!("{command} {flag}"))
+        (!is_included).then(|| self.commands().flags_switched_to(flag))
     }
 
     /// Builds an `--ssh` or `--docker-host` flag for another node, with the user and port that

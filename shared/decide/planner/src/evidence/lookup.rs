@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Looks up printed commands in `TABLE`, so that advice can warn about those that no test runs. A *row* is a
+//! Looks up printed commands in `TABLE`, so that a test can require a caveat for untested ones. A *row* is a
 //! command pattern with its `Basis`: the test that runs it, or the source that it was checked against.
 
 use std::collections::BTreeSet;
@@ -92,9 +92,4 @@ pub fn commands_without_evidence<'a>(
     lines
         .filter(|line| !ours.iter().any(|it| line.starts_with(it)))
         .collect()
-}
-
-/// Whether any of the commands runs `program`.
-pub fn invokes<'a>(commands: impl IntoIterator<Item = &'a Command>, program: &str) -> bool {
-    advised_invocations("", commands).any(|words| words.first().is_some_and(|it| it == program))
 }

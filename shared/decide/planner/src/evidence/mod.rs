@@ -3,6 +3,7 @@
 //! Why we believe that each printed command of another program works.
 //!
 //! A test runs it, or it was checked against a source and the output says that it was not run.
+//! Only tests use this module, to check the caveats that the remedies declare.
 
 mod lookup;
 mod parse;
@@ -10,5 +11,5 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use lookup::{caveat, claimed_but_not_run, commands_without_evidence, invokes};
+pub use lookup::{caveat, claimed_but_not_run, commands_without_evidence};
 pub use parse::commands_in_text;

@@ -7,7 +7,7 @@ use base::human::human_bytes;
 use base::shell::quote;
 use model::{ProcessState, QuotaPlace, ServerFacts};
 use planner::script::{bash, chain};
-use planner::{Command, Effect, Operation, Remedy};
+use planner::{Command, Effect, Need, Operation, Remedy};
 
 use crate::distributions::HasProcedures as _;
 use crate::quota::{DEFAULT_BYTES, FLAG, configured_bytes, larger_quota};
@@ -84,15 +84,17 @@ impl<'a> ClusterView<'a> {
         }
         let size = members.iter().filter_map(|it| it.size_and_quota()).max()?.0;
         let servers = Vec::from_iter(self.voters().filter_map(|it| Some((it, it.server()?))));
-        let (mut text, mut lines) = (String::new(), Vec::new());
+        let (mut edits, mut lines) = (Vec::new(), Vec::new());
         let bytes = quota_for(size, servers.iter().map(|(_, it)| *it));
         for (member, server) in servers.iter().filter(|(_, it)| !has_room(it, size)) {
             match set_quota(server, bytes) {
                 Ok(command) => lines.push(self.commands().on_member(member.observed, &command)),
-                Err(edit) => text += &format!("On the node of {}, first {edit}. ", member.label()),
+                Err(edit) => {
+                    edits.push(format!("On the node of {}, first {edit}.", member.label()))
+                }
             }
         }
-        let needs_settings = !text.is_empty() || !lines.is_empty();
+        let needs_settings = !edits.is_empty() || !lines.is_empty();
         // `restart` interrupts no member while another is down, so then all have to be stopped first.
         let is_incomplete = members.len() < self.quorum.voters;
         let running = Vec::from_iter(members.iter().copied().filter(|it| {
@@ -111,22 +113,15 @@ impl<'a> ClusterView<'a> {
                 lines.push(self.commands().on_member(member.observed, &stop_pod));
             }
         }
-        text += &match needs_settings {
+        let text = match needs_settings {
             true => format!(
-                "Raise the quota to {}, and stop the servers so that they no longer restart etcd. Workloads keep \
-                 running. Then start them with the new quota.",
+                "Raise the quota to {}, and stop the servers so that they no longer restart etcd, while \
+                 workloads keep running. Then start them with the new quota.",
                 human_bytes(bytes.cast_signed())
             ),
-            false => {
-                "The servers' settings have a larger quota, which takes effect when they restart."
-                    .to_owned()
-            }
+            false => "Restart the servers, whose settings already have a larger quota.".to_owned(),
         };
-        if self.observation.is_provisioned_by_rancher() {
-            text += " Also add the quota to `etcd-arg` in the cluster's `machineGlobalConfig` in Rancher, for new machines.";
-        }
-        text += " Afterwards, `kubectl etcd-health top` shows what fills the database.";
-        text.extend(self.observation.procedures().caveat());
+
         let names = members.iter().map(|it| it.cli_name()).collect();
         let mut commands = Vec::from_iter((!lines.is_empty()).then(|| chain(lines).into()));
         commands.push(Command::run(
@@ -136,9 +131,23 @@ impl<'a> ClusterView<'a> {
         commands.extend(
             (members.len() == self.quorum.voters).then(|| self.commands().defrag_command()),
         );
+        let remedy = Remedy::new(
+            Need::Quota,
+            self.effects(Effect::Stop, running),
+            text,
+            commands,
+        );
+        let mut remedy = edits.into_iter().rfold(remedy, Remedy::first);
+        remedy.caveat = self.observation.procedures().caveat();
+        if self.observation.is_provisioned_by_rancher() {
+            remedy = remedy.then(
+                "Also add the quota to `etcd-arg` in the cluster's \
+                                  `machineGlobalConfig` in Rancher, for new machines.",
+            );
+        }
         Some((
             members,
-            Remedy::new(text, commands).with_effects(self.effects(Effect::Stop, running)),
+            remedy.then("Find out what fills the database with `kubectl etcd-health top`."),
         ))
     }
 }

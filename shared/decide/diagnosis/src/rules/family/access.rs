@@ -3,6 +3,7 @@
 //! Rules for problems with this tool's access to etcd, such as wrong endpoints or credentials.
 
 use model::{ListSource, ProbeErrorKind, Via};
+use planner::Need;
 
 use crate::report::{Evidence, Finding, Severity, Subject};
 use crate::rules::advice::SSH_USER_HINT;
@@ -35,6 +36,7 @@ const ALL_UNREACHABLE: Rule = Rule {
     condition: "every endpoint times out or has no route, and no etcd process is visible",
     authority: "--dial-timeout",
     meaning: "A VPN, a firewall or a wrong address is more likely than all members being down.",
+    need: Need::Attention,
     remedy: "Check that this machine can reach port 2379 on the members, or use `--ssh`.",
     reference: "docs/guides/access.md",
 };
@@ -47,6 +49,7 @@ const ALL_REFUSED: Rule = Rule {
     authority: "TCP",
     meaning: "etcd is down on every host, a firewall rejects the connections, or the ports are \
               wrong.",
+    need: Need::Attention,
     remedy: "Check the endpoints (the default port is 2379), or use `--ssh` to see the processes.",
     reference: "docs/guides/access.md",
 };
@@ -58,6 +61,7 @@ pub(crate) const CLIENT_CERT: Rule = Rule {
     condition: "the TLS handshake fails because of the client certificate",
     authority: "TLS",
     meaning: "With --client-cert-auth, etcd accepts only certificates signed by its CA.",
+    need: Need::Access,
     remedy: "Pass a certificate signed by etcd's CA with `--cert` and `--key`.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
@@ -69,6 +73,7 @@ const WRONG_CA: Rule = Rule {
     condition: "no member's certificate verifies against the CA in use",
     authority: "TLS",
     meaning: "The CA file is probably wrong. The members may be healthy.",
+    need: Need::Access,
     remedy: "Pass etcd's CA with `--cacert`. It often differs from the Kubernetes CA.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
@@ -80,6 +85,7 @@ const PLAIN_HTTP: Rule = Rule {
     condition: "TLS was used on a plain HTTP port, or the reverse",
     authority: "TLS",
     meaning: "The scheme of the endpoint does not match the protocol of the port.",
+    need: Need::Attention,
     remedy: "Change `https://` to `http://` in the endpoint, or the reverse.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
@@ -91,6 +97,7 @@ const NOT_ETCD: Rule = Rule {
     condition: "the response is not from etcd's gRPC API",
     authority: "etcd API",
     meaning: "Another server listens on that port, or an etcd without the v3 API.",
+    need: Need::Attention,
     remedy: "Check the endpoint; etcd's client port is 2379 by default.",
     reference: "docs/guides/access.md",
 };
@@ -102,6 +109,7 @@ const AUTH: Rule = Rule {
     condition: "a request fails authentication",
     authority: "etcd authentication",
     meaning: "Authentication is enabled, and the user is missing or lacks permission.",
+    need: Need::Access,
     remedy: "Pass a user with the root role in `--user NAME`. The password is read from \
              ETCDCTL_PASSWORD or from the terminal.",
     reference: "https://etcd.io/docs/latest/op-guide/authentication/",
@@ -114,6 +122,7 @@ const LOGIN_TIMEOUT: Rule = Rule {
     condition: "a member requires a login, but cannot confirm a linearizable read",
     authority: "etcd authentication",
     meaning: "etcd checks a password only while the member has a quorum.",
+    need: Need::Attention,
     remedy: "Restore the member's contact with a quorum, or raise `--command-timeout` if it is only \
              slow. With --client-cert-auth, a certificate whose common name is root needs no \
              login: pass it with `--cert` and `--key`, and omit `--user`.",
@@ -127,6 +136,7 @@ const ONLY_LEARNER: Rule = Rule {
     condition: "an endpoint belongs to a learner, and no voting member is known",
     authority: "etcd API",
     meaning: "A learner serves neither the member list nor a login.",
+    need: Need::Access,
     remedy: "Add a voting member to the access flags.",
     reference: "https://etcd.io/docs/latest/learning/design-learner/",
 };
@@ -138,7 +148,8 @@ const UNEXPLAINED: Rule = Rule {
     condition: "the verdict is not healthy, and no other finding says why",
     authority: "kubectl-etcd",
     meaning: "The requests failed in different ways, or in a way that no rule describes.",
-    remedy: "Compare these errors with etcd's log. Change no member until you know the cause.",
+    need: Need::Attention,
+    remedy: "Compare these errors with etcd's log, and change no member until you know the cause.",
     reference: "docs/guides/access.md",
 };
 
@@ -150,6 +161,7 @@ const FROM_CACHE: Rule = Rule {
     condition: "no member reported the member list",
     authority: "kubectl-etcd",
     meaning: "The list was saved by an earlier run and may be outdated.",
+    need: Need::Attention,
     remedy: "No action is needed. The list is refreshed when etcd answers.",
     reference: "docs/guides/access.md",
 };
@@ -234,8 +246,8 @@ fn shared_failure(view: &ClusterView<'_>, kind: ProbeErrorKind, rule: &Rule) -> 
     let mut finding = rule.finding(Subject::Access, cause);
     finding.evidence = failing;
     if rule.id == CLIENT_CERT.id && view.observation.access.via == Via::Api {
-        finding.remedy.text +=
-            &format!(" Alternatively, use the nodes' own certificates over ssh. {SSH_USER_HINT}");
+        finding.remedy.text += " Alternatively, use the nodes' own certificates over ssh.";
+        finding.remedy.caveat = Some(SSH_USER_HINT.to_owned());
         finding = finding.with_command(view.commands().health_over_ssh());
     }
     Some(finding)

@@ -26,9 +26,10 @@ pub(crate) const MOVED: Rule = Rule {
     meaning: "The other members cannot connect to it. It can still look healthy, because it also \
               opens connections itself. A restore without --initial-advertise-peer-urls lists the \
               member at localhost.",
-    remedy: "Give the node its old address again. To keep the new one, change the certificates, \
-             the member list and the settings, in that order. `kubectl etcd-health --ssh \
-             USER@HOST` prints the commands.",
+    need: Need::Procedure,
+    remedy: "Give the node its old address again. To keep the new one, change the certificates, the \
+             member list and the settings, in that order, with the commands that `kubectl etcd-health \
+             --ssh USER@HOST` prints.",
     reference: "docs/guides/addresses.md",
 };
 pub(crate) const RESTORED: Rule = Rule {
@@ -41,6 +42,7 @@ pub(crate) const RESTORED: Rule = Rule {
     authority: "etcd member lists",
     meaning: "A snapshot was restored on each node without the full --initial-cluster. Every node \
               looks healthy, but their data diverges with each write.",
+    need: Need::DataChoice,
     remedy: "Stop the API servers, then recover the cluster from one of the members. Writes that \
              only the others have cannot be merged.",
     reference: "docs/guides/recover.md",
@@ -68,7 +70,6 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     });
     let entries = Vec::from_iter(entries).join(", ");
     findings.extend(moves.iter().map(|(member, moved)| Finding {
-        need: Need::Procedure,
         remedy: remedy.clone(),
         ..moved_finding(member, moved).with_evidence("member list", &entries)
     }));

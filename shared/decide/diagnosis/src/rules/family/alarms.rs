@@ -4,7 +4,7 @@
 //! The number added to a [`rank`] only orders the findings within that class. The higher one comes first.
 
 use model::{Alarm, AlarmKind};
-use planner::RefusalId;
+use planner::Need;
 
 use crate::report::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
@@ -23,8 +23,10 @@ pub(crate) const NOSPACE: Rule = Rule {
     rank: rank::INDEPENDENT + 8,
     condition: "a NOSPACE alarm is active",
     authority: "etcd",
-    meaning: "A database reached --quota-backend-bytes (2 GiB by default). The cluster accepts \
-              only reads and deletes until you free space and disarm the alarm.",
+    meaning: "A database reached --quota-backend-bytes (2 GiB by default). The cluster accepts only \
+              reads and deletes until you free space and disarm the alarm. Meanwhile, Kubernetes can \
+              neither scale a workload down nor delete an object that has a finalizer.",
+    need: Need::Maintenance,
     remedy: "Compact, defragment one member at a time, and disarm the alarm. \
              `kubectl etcd-replace defrag` does that, and shows what fills the database if that \
              is not enough.",
@@ -38,6 +40,7 @@ pub(crate) const CORRUPT: Rule = Rule {
     condition: "a CORRUPT alarm is active",
     authority: "etcd",
     meaning: "etcd detected inconsistent data and rejects writes with \"corrupt cluster\".",
+    need: Need::Maintenance,
     remedy: "Replace the member whose HashKV differs. Disarm the alarm only after that.",
     reference: "https://etcd.io/docs/latest/op-guide/data_corruption/",
 };
@@ -49,6 +52,7 @@ const OF_REMOVED_MEMBER: Rule = Rule {
     condition: "an alarm refers to a member id that is not in the member list",
     authority: "observed on 3.4.23",
     meaning: "The alarm blocks all writes until it is disarmed.",
+    need: Need::Attention,
     remedy: "Disarm the alarm once all remaining members are known to hold the same data.",
     reference: "https://etcd.io/docs/latest/op-guide/maintenance/",
 };
@@ -60,6 +64,7 @@ const UNKNOWN_TYPE: Rule = Rule {
     condition: "an alarm other than NOSPACE or CORRUPT is active",
     authority: "etcd",
     meaning: "This tool does not know the alarm type.",
+    need: Need::Attention,
     remedy: "Look it up in the documentation of that etcd version.",
     reference: "https://etcd.io/docs/latest/op-guide/maintenance/",
 };
@@ -88,7 +93,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             // etcd raises CORRUPT under id 0 when it cannot tell which member is wrong.
             _ if member.is_none() && member_id.0 != 0 => OF_REMOVED_MEMBER
                 .finding(subject, "the member that raised it was removed")
-                .with_commands(disarm_command(view).filter(|_| view.data_is_equal())),
+                .with_etcdctl(view, disarm_command(view).filter(|_| view.data_is_equal())),
             AlarmKind::NoSpace => nospace_finding(view, subject),
             AlarmKind::Corrupt => corrupt_finding(view, subject),
         };
@@ -104,22 +109,18 @@ fn nospace_finding(view: &ClusterView<'_>, subject: Subject) -> Finding {
         .with_command(view.commands().defrag_command());
     let Some(blocker) = view.defrag_blockers().into_iter().next() else {
         // `live_data_remedy` applies if current values fill the quota, so that defragmenting is not enough.
-        finding.remedy = view.live_data_remedy().unwrap_or(finding.remedy);
+        if let Some(remedy) = view.live_data_remedy() {
+            finding.remedy = remedy;
+            finding.cause.extend(
+                view.observation
+                    .contents
+                    .as_ref()
+                    .map(|contents| format!(". {}", contents.text)),
+            );
+        }
         return finding;
     };
-    let text = match blocker.id {
-        RefusalId::QuorumLost => {
-            "Restore the quorum first. Compacting and disarming the alarm need it.".to_owned()
-        }
-        RefusalId::NotPermitted => {
-            "Run `kubectl etcd-replace defrag` with a `--user` that has the root role.".to_owned()
-        }
-        _ => format!(
-            "Do not defragment yet: {}. {}",
-            blocker.sentence, blocker.remedy
-        ),
-    };
-    finding.blocked(text, Some(blocker))
+    finding.blocked_by("Do not defragment yet", &blocker)
 }
 
 fn corrupt_finding(view: &ClusterView<'_>, subject: Subject) -> Finding {
@@ -127,11 +128,11 @@ fn corrupt_finding(view: &ClusterView<'_>, subject: Subject) -> Finding {
     if !view.data_is_equal() {
         return finding.with_command(view.commands().health_command());
     }
-    let remedy = "All members hold the same data now. If you repaired or replaced the affected \
-                  member, disarm the alarm. Otherwise read the logs first.";
+    let remedy = "All members hold the same data now. If you repaired or replaced the affected member, \
+                  disarm the alarm, and otherwise read the logs first.";
     finding
         .with_remedy(remedy)
-        .with_commands(disarm_command(view))
+        .with_etcdctl(view, disarm_command(view))
 }
 
 fn disarm_command(view: &ClusterView<'_>) -> Option<String> {

@@ -8,6 +8,7 @@ use base::human::pluralize;
 use base::shell::quote;
 use etcd_logs::sanitize;
 use model::{DiskWriter, NodeLoad};
+use planner::Need;
 
 use super::disk;
 use crate::report::{Finding, Severity};
@@ -26,6 +27,7 @@ pub(crate) const CPU_LIMIT: Rule = Rule {
     condition: "the member shows a delay, and its cgroup is throttled in a quarter of the periods",
     authority: "kubectl-etcd",
     meaning: "The kernel pauses etcd when it has used its quota. That also looks like a slow disk.",
+    need: Need::NodeRepair,
     remedy: "Remove or raise the limit.",
     reference: "docs/reference/slowness.md",
 };
@@ -120,7 +122,9 @@ fn cpu_limit(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Findin
             .with_remedy(format!(
                 "Remove CPUQuota from {unit}. This command lists the files that can set it."
             ))
-            .with_command(view.commands().on_member(latency.member.observed, &show))
+            .with_command(planner::Command::read(
+                view.commands().on_member(latency.member.observed, &show),
+            ))
     } else if limit.cgroup.contains("docker") {
         finding.with_remedy("Raise or remove --cpus or --cpu-quota on etcd's container.")
     } else {

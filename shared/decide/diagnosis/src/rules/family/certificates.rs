@@ -4,6 +4,7 @@
 
 use model::url::host;
 use model::{CertificateFacts, ProcessState, TlsObservation};
+use planner::Need;
 
 use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
@@ -25,6 +26,7 @@ pub(super) const FOREIGN_CA: Rule = Rule {
     authority: "etcd security guide",
     meaning: "The other members and the API server reject its connections. The node generated its \
               own CA, or a CA rotation is incomplete.",
+    need: Need::NodeRepair,
     remedy: "Install the cluster's etcd CA and certificates signed by it, then restart the \
              member.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
@@ -38,6 +40,7 @@ pub(crate) const MISSING_ADDRESS: Rule = Rule {
                 its certificate",
     authority: "etcd#11770, etcd#13485",
     meaning: "Clients that connect to this address reject the certificate.",
+    need: Need::NodeRepair,
     remedy: "Reissue the certificate with this address as a subject alternative name.",
     reference: "https://github.com/etcd-io/etcd/issues/13485",
 };
@@ -55,6 +58,7 @@ const MISSING_USAGE: Rule = Rule {
     condition: "the extended key usage lacks serverAuth or, on the peer port, clientAuth",
     authority: "etcd security guide",
     meaning: "Members use the peer certificate both as a server and as a client.",
+    need: Need::Attention,
     remedy: "Reissue the certificate with serverAuth and clientAuth.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
@@ -67,10 +71,11 @@ pub(crate) const EMPTY_FILE: Rule = Rule {
                 truncated or not in PEM format",
     authority: "RFC 7468",
     meaning: "New connections that need the file fail, and etcd cannot start without its own \
-              certificates. The data is not affected.",
-    remedy: "Restart nothing, because open connections still work. Put back a copy of each file, \
-             such as NAME.before-TIME from a renewal, or issue it again from the same CA. A \
-             running etcd needs no restart afterwards.",
+              certificates. The data is not affected, and a running etcd needs no restart once the file \
+              is back.",
+    need: Need::NodeRepair,
+    remedy: "Restart nothing, because open connections still work. Put back a copy of each file, such \
+             as NAME.before-TIME from a renewal, or issue it again from the same CA.",
     reference: "docs/guides/certificates.md",
 };
 
@@ -169,7 +174,7 @@ fn missing_address(view: &ClusterView<'_>, port: &Port<'_>) -> Option<Finding> {
     let finding = MISSING_ADDRESS
         .finding(port.member.subject(), cause)
         .with_evidence(port.source(), evidence)
-        .with_commands(view.add_configured_addresses(port.member));
+        .with_script([], view.add_configured_addresses(port.member));
     Some(finding)
 }
 
@@ -187,7 +192,7 @@ fn missing_address_in_files(view: &ClusterView<'_>, member: &MemberView<'_>) -> 
     let finding = MISSING_ADDRESS
         .finding(member.subject(), cause)
         .with_evidence(member.label(), &file.path)
-        .with_commands(view.add_configured_addresses(member));
+        .with_script([], view.add_configured_addresses(member));
     Some(finding)
 }
 

@@ -4,6 +4,7 @@
 
 use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, Rule, rank};
+use planner::Need;
 
 pub(crate) const FAMILY: Family = Family {
     name: "clock",
@@ -25,6 +26,7 @@ pub(super) const DIFFERS: Rule = Rule {
                 resolution of the Date header",
     authority: "etcd (peer prober)",
     meaning: "Leases, certificates and log timestamps depend on the clock.",
+    need: Need::Attention,
     remedy: "Check the time synchronisation (chrony, systemd-timesyncd) on that node.",
     reference: "https://etcd.io/docs/latest/faq/",
 };

@@ -4,6 +4,7 @@
 //! into the one with the highest `rank`, and an offset only orders the rules of one level.
 
 use model::Status;
+use planner::Need;
 
 use crate::report::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
@@ -40,8 +41,11 @@ pub(crate) const HASH_MISMATCH: Rule = Rule {
     condition: "members with the same compact revision return different HashKV values for the \
                 same revision",
     authority: "etcd (server/etcdserver/corrupt.go)",
-    meaning: "Clients read different data depending on the member. etcd does not repair this.",
-    remedy: "Save a snapshot of each member. Stop the members in the minority, then replace them. \
+    meaning: "Clients read different data depending on the member. etcd does not repair this. If a \
+              member differs even after its replacement, compare the files with `kubectl etcd-replace \
+              recover --dry-run`.",
+    need: Need::DataChoice,
+    remedy: "Save a snapshot of each member, stop the members in the minority, and then replace them. \
              Without a majority, choose the data to keep with `kubectl etcd-replace recover`.",
     reference: "https://etcd.io/docs/latest/op-guide/data_corruption/",
 };
@@ -55,8 +59,9 @@ pub(crate) const REVISION_MISMATCH: Rule = Rule {
     authority: "etcd (each raft entry raises the revision by at most one)",
     meaning: "A disk lost writes, or a member applied entries twice. Clients read different data \
               depending on the member. etcd does not repair this.",
-    remedy: "Save a snapshot of each member. Replace a member that is behind a majority. \
-             Otherwise, choose the data to keep with `kubectl etcd-replace recover`.",
+    need: Need::DataChoice,
+    remedy: "Save a snapshot of each member, and replace a member that is behind a majority. Otherwise, \
+             choose the data to keep with `kubectl etcd-replace recover`.",
     reference: "https://etcd.io/docs/latest/op-guide/data_corruption/",
 };
 const NOT_COMPARED: Rule = Rule {
@@ -69,6 +74,7 @@ const NOT_COMPARED: Rule = Rule {
     authority: "etcd (server/etcdserver/corrupt.go)",
     meaning: "HashKV reads the whole database and can time out. Hashes are comparable only at the \
               same compact revision.",
+    need: Need::Attention,
     remedy: "Run the check again before you remove a member. After a timeout, raise \
              `--command-timeout`.",
     reference: "https://etcd.io/docs/latest/op-guide/data_corruption/",
@@ -81,6 +87,7 @@ pub(crate) const NO_LEADER: Rule = Rule {
     condition: "the member's status reports leader id 0",
     authority: "etcd status",
     meaning: "The member is isolated, or the cluster has no quorum.",
+    need: Need::Attention,
     remedy: "Check its peer port (2380) to and from the other members.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
@@ -92,6 +99,7 @@ pub(crate) const LEADERS_DIFFER: Rule = Rule {
     condition: "two members report different leader ids",
     authority: "etcd-diagnosis",
     meaning: "An election just took place, or isolated members still follow the old leader.",
+    need: Need::Attention,
     remedy: "Run the check again. If this persists, check the peer ports (2380).",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
@@ -103,6 +111,7 @@ pub(crate) const TERMS_DIFFER: Rule = Rule {
     condition: "the raft terms of two members differ",
     authority: "etcd-diagnosis",
     meaning: "An election is in progress, or an isolated member keeps starting elections.",
+    need: Need::Attention,
     remedy: "Run the check again. If this persists, check the peer ports (2380).",
     reference: "https://etcd.io/docs/latest/learning/design-client/",
 };
@@ -114,6 +123,7 @@ pub(crate) const RAFT_LAG: Rule = Rule {
     condition: "the member is more than 5000 raft entries behind the leader",
     authority: "etcd (catch-up entries kept for followers)",
     meaning: "Its disk or network is slow, or it is catching up after a restart.",
+    need: Need::Attention,
     remedy: "Run the check again. If the lag grows, check its disk and network.",
     reference: "https://etcd.io/docs/latest/tuning/",
 };
@@ -125,6 +135,7 @@ pub(crate) const APPLIED_LAG: Rule = Rule {
     condition: "more than 5000 committed entries have not been applied",
     authority: "etcd (maxGapBetweenApplyAndCommitIndex)",
     meaning: "Above this limit, etcd rejects requests with \"too many requests\".",
+    need: Need::Attention,
     remedy: "Reduce the load, and check its disk and CPU.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
@@ -174,16 +185,20 @@ fn check_hashes(view: &ClusterView<'_>) -> Option<Finding> {
                 " --source {}",
                 base::shell::quote(&member.target().name)
             ));
-            let dry_run = view.recover_dry_run_command();
+
             let remedy = format!(
-                "Save a snapshot of this member, then replace it. That loses any writes that only it \
-                 has. If the other members were wiped or restored, run `{recover}` instead. If it \
-                 differs even after a replacement, run `{dry_run}`."
+                "Save a snapshot of this member, then replace it, which loses any \
+                                  writes that only it has. If the other members were wiped or restored, \
+                                  run `{recover}` instead."
             );
             let backup = commands.backup_commands(member.observed);
-            view.advise_replacement(finding.with_remedy(remedy).with_commands(backup), member)
+            view.advise_replacement(
+                finding.with_remedy(remedy).with_etcdctl(view, backup),
+                member,
+            )
         }
-        _ => finding.with_commands(
+        _ => finding.with_etcdctl(
+            view,
             view.voters()
                 .filter(|m| m.answers_as_listed)
                 .flat_map(|m| commands.backup_commands(m.observed)),
@@ -212,7 +227,7 @@ fn check_revision(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
         let text = format!("revision {revision}, applied index {applied}");
         finding = finding.with_member_evidence("status", compared, text);
     }
-    let finding = finding.with_commands(view.commands().backup_commands(member.observed));
+    let finding = finding.with_etcdctl(view, view.commands().backup_commands(member.observed));
     // A replacement is advised only if the voters ahead form a quorum that agrees on its data.
     Some(match view.has_lost_writes(member) {
         true => view.advise_replacement(finding, member),

@@ -3,6 +3,7 @@
 //! Rules for a slow or full disk. An offset such as `+ 5` only orders the rules within a level of [`rank`].
 
 use model::Metrics;
+use planner::Need;
 
 use crate::report::{Finding, Severity};
 use crate::rules::histogram::{Window, p99, window};
@@ -27,9 +28,10 @@ pub(crate) const SLOW: Rule = Rule {
                 10 ms (info) since etcd started; or the log reports slow fsyncs in the last 45 s",
     authority: "etcd FAQ (10 ms), default heartbeat interval (100 ms), etcd mixin (1 s)",
     meaning: "Every write waits for fsync. A slow disk delays requests and causes elections.",
+    need: Need::NodeRepair,
     remedy: "Give etcd a dedicated SSD. To measure the disk, run `fio --name=fsync-test \
              --directory=DATA_DIR --unlink=1 --rw=write --ioengine=sync --fdatasync=1 --size=22m \
-             --bs=2300` on the node. The 99th sync percentile should be below 10 ms.",
+             --bs=2300` on the node, and check that the 99th sync percentile is below 10 ms.",
     reference: "https://etcd.io/docs/latest/op-guide/hardware/#disks",
 };
 pub(crate) const COMMIT_SLOW: Rule = Rule {
@@ -41,6 +43,7 @@ pub(crate) const COMMIT_SLOW: Rule = Rule {
                 or 25 ms (info) since etcd started",
     authority: "etcd FAQ (25 ms), etcd mixin (0.25 s)",
     meaning: "etcd writes its database in batches; when that is slow, requests queue up.",
+    need: Need::NodeRepair,
     remedy: "Give etcd a dedicated SSD, and check what else writes to the disk.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
@@ -53,6 +56,7 @@ pub(crate) const SPACE_LOW: Rule = Rule {
     condition: "the log reports a full disk, and the node has less than 16 MiB or no inode free there",
     authority: "bbolt (allocation size)",
     meaning: "etcd keeps running until it has used up the space that it has already allocated.",
+    need: Need::Attention,
     remedy: "Free up space on that file system.",
     reference: "docs/guides/replace.md",
 };

@@ -29,6 +29,7 @@ pub(crate) const EXPIRED: Rule = Rule {
                 client or CA certificate file has",
     authority: "X.509",
     meaning: "New connections fail. Existing ones work until a restart. The data is not affected.",
+    need: Need::NodeRepair,
     remedy: "Renew the certificates before you restart anything. `kubectl etcd-health --ssh \
              USER@HOST` prints the commands for your distribution.",
     reference: "docs/guides/certificates.md",
@@ -41,6 +42,7 @@ const EXPIRING: Rule = Rule {
     condition: "such a certificate expires within 30 days (warning) or 7 days (degraded)",
     authority: "kubeadm and RKE certificates are valid for a year; OpenShift SignerCAExpiration",
     meaning: "After it expires, new connections fail.",
+    need: Need::Attention,
     remedy: "Renew it. `kubectl etcd-health --ssh USER@HOST` prints the commands for your \
              distribution.",
     reference: "docs/guides/certificates.md",
@@ -54,6 +56,7 @@ pub(crate) const CA_NOT_LOADED: Rule = Rule {
                 degraded if the member rejects the client certificate",
     authority: "observed on 3.5.30",
     meaning: "etcd reads its CA only at startup, and rejects new connections once that copy has expired.",
+    need: Need::Attention,
     remedy: "Restart the members one at a time. `kubectl etcd-health --ssh USER@HOST` prints the commands.",
     reference: "docs/guides/certificates.md",
 };
@@ -65,6 +68,7 @@ const NOT_YET_VALID: Rule = Rule {
     condition: "the validity period of a certificate on a port starts in the future",
     authority: "X.509",
     meaning: "The clock of the issuer or of this machine is wrong.",
+    need: Need::NodeRepair,
     remedy: "Check the clocks here and on the node.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
@@ -101,7 +105,6 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             .filter_map(|it| Some((it, unloaded_ca_finding(view, it)?)));
         let (members, found): (Vec<_>, Vec<_>) = outdated.unzip();
         findings.extend(found.into_iter().map(|finding| Finding {
-            need: Need::Procedure,
             remedy: view.ca_reload_remedy(&members),
             ..finding
         }));
@@ -222,7 +225,10 @@ fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
             .with_evidence(source, evidence);
         return Some(finding.with_severity(severity));
     }
-    let cause = format!("it expired {days} ago, so new connections fail");
+    let cause = format!(
+        "it expired {days} ago, so new connections fail; open ones work until a \
+                         restart"
+    );
     let mut finding = EXPIRED
         .finding(member.subject(), cause)
         .with_evidence(source, evidence);
@@ -253,11 +259,6 @@ pub(crate) fn advise_renewal(view: &ClusterView<'_>, findings: &mut [Finding]) {
     });
     let renewal = view.renewal_remedy(&affected.collect::<Vec<_>>());
     for finding in findings.iter_mut().filter(|f| is_about_expiry(f)) {
-        (finding.need, finding.remedy) = (Need::Procedure, renewal.clone());
-        if finding.id == EXPIRED.id {
-            let warning = "Expiry leaves the data intact. Restart nothing before you renew, because \
-                         open connections still work. ";
-            finding.remedy.text.insert_str(0, warning);
-        }
+        finding.remedy = renewal.clone();
     }
 }

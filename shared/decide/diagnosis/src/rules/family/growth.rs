@@ -6,6 +6,7 @@
 
 use base::human::{human_bytes, pluralize};
 use model::MetricSample;
+use planner::Need;
 
 use super::space::is_quota_guessed;
 use crate::report::{Finding, Severity, Subject};
@@ -35,7 +36,6 @@ const MIB: f64 = 1024.0 * 1024.0;
 const MIN_GROWTH_BYTES: f64 = MIB / 16.0;
 /// The approximate overhead that etcd stores with each value.
 const OVERHEAD_BYTES: f64 = 150.0;
-const TOP_COMMAND: &str = "kubectl etcd-health top";
 
 const GROWING: Rule = Rule {
     id: "db-growing",
@@ -46,6 +46,7 @@ const GROWING: Rule = Rule {
                 reach it within 15 minutes",
     authority: "etcd mixin (four hours), kube-apiserver (up to ten minutes of history)",
     meaning: "At the quota, etcd raises NOSPACE and rejects writes.",
+    need: Need::Attention,
     remedy: "Find out what is being written, and stop or correct the writer.",
     reference: "https://etcd.io/docs/latest/op-guide/maintenance/#space-quota",
 };
@@ -58,6 +59,7 @@ const NOT_COMPACTED: Rule = Rule {
                 otherwise for two hours without --auto-compaction-retention and with a tenth of the quota in use",
     authority: "kube-apiserver compacts every five minutes, and etcd's periodic mode every hour",
     meaning: "etcd keeps every revision of every key until a compaction removes it.",
+    need: Need::Attention,
     remedy: "Check --etcd-compaction-interval and the logs of the API servers. Without Kubernetes, set etcd's \
              --auto-compaction-retention.",
     reference: "https://etcd.io/docs/latest/op-guide/maintenance/#auto-compaction",
@@ -86,7 +88,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let growing = soonest.map(|forecast| forecast.finding);
     let uncompacted = voters.clone().find_map(|it| not_compacted(view, it));
     for finding in growing.into_iter().chain(uncompacted) {
-        findings.push(finding.with_command(view.commands().with_access_flags(TOP_COMMAND)));
+        findings.push(finding.with_command(view.commands().top_command()));
     }
 }
 
@@ -322,7 +324,7 @@ mod tests {
                 it.remedy
                     .commands
                     .iter()
-                    .any(|command| command.starts_with(TOP_COMMAND))
+                    .any(|command| command.starts_with("kubectl etcd-health top"))
             });
             assert_eq!(found.len(), expected.len(), "{found:?}");
             assert!(

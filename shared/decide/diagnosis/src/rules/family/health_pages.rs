@@ -3,6 +3,7 @@
 //! Rules for etcd's `/health` and `/readyz` HTTP endpoints.
 
 use model::{HttpHealth, Probe};
+use planner::Need;
 
 use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
@@ -21,6 +22,7 @@ pub(crate) const HEALTH: Rule = Rule {
     condition: "/health reports that the member is unhealthy",
     authority: "etcd (etcdhttp/health.go)",
     meaning: "etcd reports an alarm, a missing leader or a failed read.",
+    need: Need::Attention,
     remedy: "Fix the cause that it reports.",
     reference: "https://etcd.io/docs/latest/op-guide/monitoring/",
 };
@@ -33,6 +35,7 @@ pub(crate) const READYZ: Rule = Rule {
     authority: "etcd (etcdhttp/health.go)",
     meaning: "One of etcd's own checks fails: data_corruption, serializable_read, \
               linearizable_read or non_learner.",
+    need: Need::Attention,
     remedy: "Fix the cause of the failed check.",
     reference: "https://etcd.io/docs/latest/op-guide/monitoring/",
 };
@@ -62,8 +65,8 @@ fn check_page(member: &MemberView<'_>, rule: &Rule, probe: &Probe<HttpHealth>) -
     let mut finding = rule.finding(member.subject(), format!("etcd reports: {reason}"));
     if page.reason.is_empty() {
         finding = finding.with_remedy(
-            "Follow any other finding first. The page can fail during an election or a short stall, \
-             so check again with `--sample 30s`.",
+            "The page can fail during an election or a short stall, so check again \
+                                 with `--sample 30s`.",
         );
     }
     Some(finding.with_evidence(&page.url, format!("{} {reason}", page.status_code)))

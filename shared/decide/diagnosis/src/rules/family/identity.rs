@@ -6,7 +6,7 @@
 use base::human::pluralize;
 use etcd_logs::Finding as LogFinding;
 use model::{ClusterId, ListedMember, ProcessState, ResponseHeader};
-use planner::{Choice, Effect};
+use planner::{Choice, Effect, Need};
 
 use super::process;
 use crate::report::{Finding, Severity, Subject};
@@ -39,7 +39,8 @@ pub(crate) const FOREIGN_CLUSTER: Rule = Rule {
     meaning: "The process formed its own cluster, after a snapshot was restored on this node alone, \
               or after a start with an empty data directory and --initial-cluster-state=new. \
               `etcdctl endpoint health` reports it as healthy, but its data differs.",
-    remedy: "Replace the member. Its data is kept. Do not let clients write to it meanwhile.",
+    need: Need::NodeRepair,
+    remedy: "Replace the member, whose data is kept. Do not let clients write to it meanwhile.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
 /// Shares its id with the log signature for the same problem.
@@ -52,6 +53,7 @@ pub(crate) const CLUSTER_ID_MISMATCH: Rule = Rule {
     authority: "etcd response header",
     meaning: "It started with an empty data directory and --initial-cluster-state=new, or with \
               another cluster's data. The other members ignore it.",
+    need: Need::NodeRepair,
     remedy: "Replace the member. Its data is kept.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
@@ -63,6 +65,7 @@ const WRONG_MEMBER: Rule = Rule {
     condition: "the member id in the response header differs from the one in the member list",
     authority: "etcd response header",
     meaning: "An address moved, two members share a client URL, or a load balancer is in between.",
+    need: Need::NodeRepair,
     remedy: "Compare the listed client URLs with the node addresses. Correct \
              --advertise-client-urls and restart that member.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
@@ -77,8 +80,9 @@ pub(crate) const CLUSTER_REPLACED: Rule = Rule {
     authority: "kubectl-etcd",
     meaning: "A member that starts with an empty data directory can form a new cluster that looks \
               healthy. The data is on the members that do not answer.",
-    remedy: "Do not write to this cluster. Stop it, and bring back the members that have the data. If the \
-             change was intended, delete this cluster's file in ~/.cache/kubectl-etcd/topology.",
+    need: Need::DataChoice,
+    remedy: "Stop this cluster without writing to it, and bring back the members that have the data. If \
+             the change was intended, delete this cluster's file in ~/.cache/kubectl-etcd/topology.",
     reference: "https://etcd.io/docs/latest/op-guide/recovery/",
 };
 pub(crate) const SEVERAL_CLUSTERS: Rule = Rule {
@@ -90,6 +94,7 @@ pub(crate) const SEVERAL_CLUSTERS: Rule = Rule {
                 same id with its own quorum and entirely different members",
     authority: "etcd response header",
     meaning: "The verdict describes only one of the clusters. The other may hold your data.",
+    need: Need::DataChoice,
     remedy: "Check each cluster with `--endpoints` and compare revisions before you change \
              anything.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
@@ -105,6 +110,7 @@ pub(crate) const SPLIT: Rule = Rule {
     authority: "etcd member lists",
     meaning: "A first member that restarts with an empty data directory gets its original member \
               id and cluster id again. It reports itself as healthy but has none of the data.",
+    need: Need::DataChoice,
     remedy: "Stop the side that does not have your data, so that clients cannot use it. Keep the \
              data directories of both sides, and do not restart or replace the side that has the \
              data.",
@@ -121,9 +127,9 @@ pub(crate) const MAJORITY_STARTED_OVER: Rule = Rule {
     authority: "etcd member list and status",
     meaning: "A majority that starts with empty or restored data directories creates the cluster \
               again, with the same ids. The remaining member then has the only copy of the data.",
-    remedy: "Do not start, restart or replace this member, and keep clients from writing. The dry \
-             run compares the members' files and changes nothing. If the cluster is new and this \
-             member has no data, start it.",
+    need: Need::DataChoice,
+    remedy: "Keep clients from writing, and compare the members' files with the dry run. Do not start, \
+             restart or replace this member, unless the cluster is new and this member has no data.",
     reference: "docs/guides/recover.md",
 };
 

@@ -4,6 +4,7 @@
 
 use etcd_logs::MemberState;
 use model::{KubeletFacts, ProcessObservation, Termination};
+use planner::Need;
 
 use super::process::evidence_source;
 use crate::report::{Finding, Severity};
@@ -20,8 +21,7 @@ const MIN_RESTARTS: u64 = 3;
 const RECENT_SECONDS: i64 = 900;
 /// A container that ran for longer was probably stopped by a reboot or an upgrade.
 const SHORT_RUN_SECONDS: i64 = 3600;
-const DATA_INTACT_NOTE: &str =
-    "These stops leave the data intact, so do not restore or replace anything.";
+
 const REFERENCE: &str = "docs/guides/runbook.md";
 
 pub(crate) const CGROUPS: Rule = Rule {
@@ -33,6 +33,7 @@ pub(crate) const CGROUPS: Rule = Rule {
                 minutes, and its cgroupDriver differs from containerd's effective SystemdCgroup",
     authority: "kubernetes#117293",
     meaning: "The pod's cgroup is removed from time to time, so the kubelet creates the pod again.",
+    need: Need::NodeRepair,
     remedy: "Set SystemdCgroup in containerd's runc options to match the kubelet, then restart both.",
     reference: "https://kubernetes.io/docs/setup/production-environment/container-runtimes/",
 };
@@ -45,6 +46,7 @@ pub(crate) const PROBE: Rule = Rule {
                 the container was stopped while its sandbox kept running",
     authority: "Kubernetes (kubelet)",
     meaning: "The probe's address or path does not match etcd's, or etcd responds too slowly.",
+    need: Need::NodeRepair,
     remedy: "Make the probe's port and path match --listen-metrics-urls in the pod's manifest. If it \
              times out, raise its timeoutSeconds and failureThreshold, and check the disk.",
     reference: REFERENCE,
@@ -57,7 +59,8 @@ pub(crate) const STOPPED: Rule = Rule {
     condition: "the same restarts, the member is down, and neither cause is shown",
     authority: "Kubernetes (kubelet)",
     meaning: "etcd exits without an error, because it receives SIGTERM.",
-    remedy: "The kubelet's log says why it stops the pod.",
+    need: Need::NodeRepair,
+    remedy: "Read in the kubelet's log why it stops the pod.",
     reference: REFERENCE,
 };
 
@@ -84,12 +87,11 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     if has_crashed || member.has_lost_its_data() || !was_stopped_recently(view, termination) {
         return None;
     }
-    let finding = explain_stops(view, member, process, facts)?;
-    let text = format!("{DATA_INTACT_NOTE} {}", finding.remedy.text);
+    let mut finding = explain_stops(view, member, process, facts)?;
+    finding.cause += "; these stops leave the data intact";
     let exit_code = termination.exit_code;
     let state = format!("{restarts} restarts, last exit code {exit_code}");
-    let finding = finding.with_evidence(evidence_source(process), state);
-    Some(finding.with_remedy(text))
+    Some(finding.with_evidence(evidence_source(process), state))
 }
 
 /// Tries the reasons for the kubelet's stops, from the most to the least certain. Returns `None` if
@@ -102,13 +104,16 @@ fn explain_stops(
 ) -> Option<Finding> {
     let search_journal = |words: &str| {
         let command = format!("journalctl --unit kubelet --since -15min --grep {words}");
-        view.commands().on_member(member.observed, &command)
+        planner::Command::read(view.commands().on_member(member.observed, &command))
     };
     let drivers = facts.and_then(|facts| facts.kubelet_driver.zip(facts.runtime_driver));
     let finding = if let Some((kubelet, runtime)) = drivers.filter(|(a, b)| a != b) {
         let cause = format!("the kubelet uses {kubelet} and containerd uses {runtime}");
         let finding = CGROUPS.finding(member.subject(), cause);
-        finding.with_command(view.set_cgroup_driver(member, kubelet))
+        finding.with_script(
+            view.effects(planner::Effect::Cure, [member]),
+            [view.set_cgroup_driver(member, kubelet)],
+        )
     } else if let Some(port) = facts.and_then(|facts| unserved_port(process, facts)) {
         let cause = format!("the probe connects to port {port}, on which etcd does not listen");
         PROBE.finding(member.subject(), cause).with_remedy(format!(

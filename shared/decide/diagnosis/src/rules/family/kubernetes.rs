@@ -3,6 +3,7 @@
 //! Rules for the state of the Kubernetes nodes and of the API server.
 
 use model::NodeObservation;
+use planner::Need;
 
 use crate::report::{Finding, Severity, Subject};
 use crate::rules::advice::SSH_USER_HINT;
@@ -26,6 +27,7 @@ const NODE_DOWN_WITH_MEMBER: Rule = Rule {
     meaning: "The kubelet of a control-plane node uses that node's API server, which uses that \
               node's etcd member. When the member fails, Kubernetes can no longer read logs or \
               start pods there. A node that is powered off looks the same.",
+    need: Need::Attention,
     remedy: "Find the cause over ssh.",
     reference: "https://kubernetes.io/docs/reference/setup-tools/kubeadm/kubeadm-init/",
 };
@@ -38,6 +40,7 @@ const NOT_READY: Rule = Rule {
     condition: "the Ready condition of an etcd or control-plane node is not True",
     authority: "Kubernetes",
     meaning: "Its kubelet reports a problem or has stopped reporting.",
+    need: Need::Attention,
     remedy: "Check the node and its kubelet.",
     reference: "https://kubernetes.io/docs/reference/node/node-status/",
 };
@@ -49,6 +52,7 @@ const PRESSURE: Rule = Rule {
     condition: "a condition such as DiskPressure, MemoryPressure or PIDPressure is True",
     authority: "Kubernetes",
     meaning: "The node is low on disk space, memory or process ids.",
+    need: Need::Attention,
     remedy: "Free up that resource on the node.",
     reference: "https://kubernetes.io/docs/concepts/scheduling-eviction/node-pressure-eviction/",
 };
@@ -60,6 +64,7 @@ pub(crate) const API_DOWN: Rule = Rule {
     condition: "the API server did not respond to a request",
     authority: "kubectl-etcd",
     meaning: "The API server is down, or it cannot reach etcd.",
+    need: Need::Attention,
     remedy: "Repair etcd first. If etcd is healthy, check kube-apiserver on the nodes.",
     reference: "https://kubernetes.io/docs/tasks/debug/debug-cluster/",
 };
@@ -96,10 +101,7 @@ fn down_with_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<F
         "the kubelet on {} depends on this member, so Kubernetes cannot show why it failed",
         node.name
     );
-    let remedy = format!(
-        "Find the cause over ssh. If the member must be replaced, that report prints the command. \
-         {SSH_USER_HINT}"
-    );
+    let remedy = format!("Find the cause over ssh. {SSH_USER_HINT}");
     let evidence = "the Ready condition is Unknown";
     let finding = NODE_DOWN_WITH_MEMBER
         .finding(member.subject(), cause)
@@ -135,9 +137,11 @@ fn pressure(view: &ClusterView<'_>, node: &NodeObservation) -> Option<Finding> {
     Some(finding.with_command(describe_command(view, node)))
 }
 
-fn describe_command(view: &ClusterView<'_>, node: &NodeObservation) -> String {
-    view.commands()
-        .kubectl(&format!("describe node {}", node.name))
+fn describe_command(view: &ClusterView<'_>, node: &NodeObservation) -> planner::Command {
+    planner::Command::read(
+        view.commands()
+            .kubectl(&format!("describe node {}", node.name)),
+    )
 }
 
 fn subject(node: &NodeObservation) -> Subject {

@@ -24,6 +24,7 @@ pub(crate) const PRESENT: Rule = Rule {
                 number of voting members is even",
     authority: "etcd (learner design)",
     meaning: "A learner receives the data but does not vote until it is promoted.",
+    need: Need::Attention,
     remedy: "Promote it once it is in sync, or wait for whatever added it to do so.",
     reference: "https://etcd.io/docs/latest/learning/design-learner/",
 };
@@ -37,6 +38,7 @@ pub(crate) const STALLED: Rule = Rule {
                 below 90 % or has not been promoted",
     authority: "etcd (90 %), k3s (5 minutes)",
     meaning: "No other learner can be added until this one is promoted or removed.",
+    need: Need::Attention,
     remedy: "Check its log and its connection to the leader. Promote it once it is in sync, or \
              remove it.",
     reference: "https://etcd.io/docs/latest/learning/design-learner/",
@@ -84,12 +86,7 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding)
                 "It has caught up. Promote it, unless the tool that added it is still running.",
             )
             .with_command(command),
-        Err(blocker) => finding
-            .with_remedy(format!(
-                "Do not promote it yet: {}. {}",
-                blocker.sentence, blocker.remedy
-            ))
-            .with_commands(blocker.commands),
+        Err(blocker) => finding.blocked_by("Do not promote it yet", &blocker),
     }
 }
 

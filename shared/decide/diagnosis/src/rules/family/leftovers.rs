@@ -2,8 +2,8 @@
 
 //! Rules for flags that were meant for one start and do harm at the next.
 
-use planner::Effect;
 use planner::script::chain_if_any;
+use planner::{Effect, Need};
 
 use super::process;
 use crate::report::{Finding, Severity};
@@ -24,6 +24,7 @@ pub(crate) const FORCE_NEW: Rule = Rule {
                 several members; the severity is degraded if that member is already unhealthy",
     authority: "observed on 3.4.23",
     meaning: "At its next restart this member removes all others from the cluster, and they exit.",
+    need: Need::Settings,
     remedy: "Do not restart this member until you have removed the flag from its container, unit \
              or manifest.",
     reference: "https://etcd.io/docs/latest/op-guide/recovery/",
@@ -37,6 +38,7 @@ const DISCOVERY: Rule = Rule {
                 environment",
     authority: "etcd clustering guide",
     meaning: "With an empty data directory, the member would use discovery instead of joining.",
+    need: Need::Attention,
     remedy: "Remove the flag the next time you change the member's configuration.",
     reference: "https://etcd.io/docs/latest/op-guide/clustering/",
 };
@@ -49,6 +51,7 @@ const COMPOSE_DUPLICATE: Rule = Rule {
     condition: "a member is healthy, and the container that it had before a repair has Compose labels",
     authority: "kubectl-etcd",
     meaning: "Docker cannot remove a label, so Compose sees two containers for one service.",
+    need: Need::Attention,
     remedy: "Remove the old container before you use Compose again. That deletes its log and any \
              old data outside its volumes.",
     reference: "docs/reference/access.md",
@@ -84,7 +87,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                         "Compose could start both containers, or keep only the old one",
                     )
                     .with_evidence("containers", names)
-                    .with_command(remove),
+                    .with_script([], [remove]),
             );
         }
         let source = format!("settings of {}", process::evidence_source(etcd_process));
@@ -92,7 +95,11 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             let cause = "its next restart would remove all other members";
             let finding = FORCE_NEW
                 .finding(member.subject(), cause)
-                .with_evidence(&source, "force-new-cluster is true");
+                .with_evidence(&source, "force-new-cluster is true")
+                .with_remedy(format!(
+                    "{} Then run the check again.",
+                    member.force_flag_repair()
+                ));
             findings.push(if view.quorum.voters <= 1 {
                 // A sole voter has no other voter left to remove, but it may have removed them already.
                 forced_restart_finding(view, member, &source)
@@ -137,12 +144,14 @@ fn forced_restart_finding(
     let mut finding = FORCE_NEW
         .finding(member.subject(), cause)
         .with_title("force-new-cluster reduced the cluster to one member")
-        .with_remedy(
-            "Keep every data directory. If the forced start was a mistake, stop this member and check again. \
-             Otherwise, remove the flag from its configuration, if it is still there, and restart it. Then \
-             check again, and replace the other members one at a time. Their old data can hold \
-             acknowledged writes that this member lacks.",
-        )
+        .needing(Need::DataChoice)
+        .with_remedy(format!(
+            "If the forced start was a mistake, stop this member and check again. Otherwise, remove the \
+             flag from {}, if it is still there, and restart it.",
+            member.place_of("force-new-cluster")
+        ))
+        .then("Check again, and replace the other members one at a time. Keep every data directory, \
+               because it can hold acknowledged writes that this member lacks.")
         .with_evidence(source, "force-new-cluster is true")
         .with_evidence("member list", "1 voting member");
     if initial_size > 1 {
@@ -156,8 +165,32 @@ fn forced_restart_finding(
     let next_check = view.commands().health_command();
     Some(
         finding
-            .with_effects(view.effects(Effect::Start, [member]))
-            .with_commands(restart)
+            .with_script(view.effects(Effect::Start, [member]), restart)
             .with_command(next_check),
     )
+}
+
+impl MemberView<'_> {
+    /// Names the member's settings, with the lines that set `flag` if they are known.
+    pub(crate) fn place_of(&self, flag: &str) -> String {
+        let settings = format!("the settings of {}", self.label());
+        match (
+            self.host().and_then(|host| host.setting_places.get(flag)),
+            &self.observed.process,
+        ) {
+            (Some(places), _) => format!(
+                "{settings} ({})",
+                Vec::from_iter(places.iter().map(ToString::to_string)).join(" and ")
+            ),
+            (None, Some(etcd)) => format!("{settings} ({})", process::evidence_source(etcd)),
+            (None, None) => settings,
+        }
+    }
+
+    pub(crate) fn force_flag_repair(&self) -> String {
+        format!(
+            "Remove force-new-cluster from {}, or its next start removes all other members.",
+            self.place_of("force-new-cluster")
+        )
+    }
 }

@@ -4,6 +4,7 @@
 //! member lags. The `slowness` family reports these findings.
 
 use model::{LinkResult, PeerLink};
+use planner::Need;
 
 use super::load::{PEER_SLOW, SLOW_ROUND_TRIP_SECONDS};
 use crate::report::{Finding, Severity};
@@ -18,6 +19,7 @@ pub(super) const REFUSED: Rule = Rule {
     condition: "a member answers clients, but another member's node is refused at its peer URL",
     authority: "TCP",
     meaning: "etcd listens for peers on another address, or a firewall rejects the connection.",
+    need: Need::NodeRepair,
     remedy: "Compare --listen-peer-urls of the refusing member with its peer URL. If they agree, \
              remove the firewall rule that rejects that port.",
     reference: "docs/reference/slowness.md",

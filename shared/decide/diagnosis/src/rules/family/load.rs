@@ -4,6 +4,7 @@
 //! thresholds.
 
 use model::Metrics;
+use planner::Need;
 
 use crate::report::{Finding, Severity};
 use crate::rules::histogram::{
@@ -36,6 +37,7 @@ pub(crate) const PEER_DISCONNECTED: Rule = Rule {
     condition: "etcd_network_active_peers is 0 for a member that is healthy (from 3.4)",
     authority: "etcd metrics guide",
     meaning: "If one of them becomes the leader, the other loses contact with the cluster.",
+    need: Need::Attention,
     remedy: "Check port 2380 between these two nodes, both ways, and the peer certificates.",
     reference: "https://etcd.io/docs/latest/metrics/",
 };
@@ -49,6 +51,7 @@ pub(crate) const PEER_SLOW: Rule = Rule {
     authority: "etcd mixin (150 ms)",
     meaning: "Every write waits for the round trip to a majority. The election timeout should be \
               ten times the round trip.",
+    need: Need::NodeRepair,
     remedy: "Check the network. For distant members, raise --heartbeat-interval and \
              --election-timeout.",
     reference: "https://etcd.io/docs/latest/tuning/#time-parameters",
@@ -63,6 +66,7 @@ pub(crate) const LEADER_CHANGES: Rule = Rule {
     authority: "etcd mixin (4 in 15 min)",
     meaning: "A slow disk, a slow network or a lack of CPU causes elections, which delay \
               requests.",
+    need: Need::Attention,
     remedy: "Check the leader's disk and CPU, and the network between the members.",
     reference: "https://etcd.io/docs/latest/tuning/",
 };
@@ -74,6 +78,7 @@ pub(crate) const PROPOSALS_FAILED: Rule = Rule {
     condition: "proposals failed at a rate of more than 5 a second between two samples",
     authority: "etcd mixin",
     meaning: "Writes failed during an election or a loss of quorum.",
+    need: Need::Attention,
     remedy: "Check for leader changes and unreachable members.",
     reference: "https://etcd.io/docs/latest/metrics/",
 };
@@ -86,6 +91,7 @@ pub(crate) const PROPOSALS_PENDING: Rule = Rule {
                 sample",
     authority: "etcd metrics guide",
     meaning: "Writes arrive faster than they are committed.",
+    need: Need::Attention,
     remedy: "Check the members' disks and the write load.",
     reference: "https://etcd.io/docs/latest/metrics/",
 };
@@ -97,6 +103,7 @@ pub(crate) const HEARTBEATS_MISSED: Rule = Rule {
     condition: "etcd_server_heartbeat_send_failures_total grew between two samples",
     authority: "etcd metrics guide",
     meaning: "A slow disk or a lack of CPU delays the leader, which can cause elections.",
+    need: Need::Attention,
     remedy: "Check the leader's disk and CPU.",
     reference: "https://etcd.io/docs/latest/tuning/",
 };
@@ -110,6 +117,7 @@ pub(crate) const SLOW_APPLIES: Rule = Rule {
     authority: "etcd FAQ (100 ms)",
     meaning: "Applying a request took over 100 ms because of large ranges, a slow disk or a lack \
               of CPU.",
+    need: Need::Attention,
     remedy: "Check the disk and CPU, and look for clients that make large list requests.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
@@ -121,6 +129,7 @@ pub(super) const FILE_DESCRIPTORS: Rule = Rule {
     condition: "at least 80 % of the file descriptor limit is in use",
     authority: "etcd (etcdserver/metrics.go)",
     meaning: "At the limit, etcd cannot accept connections or open its files.",
+    need: Need::Attention,
     remedy: "Raise the limit (LimitNOFILE, ulimit), and look for leaked connections.",
     reference: "https://etcd.io/docs/latest/op-guide/performance/",
 };

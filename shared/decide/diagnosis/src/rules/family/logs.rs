@@ -5,7 +5,8 @@
 //! and becomes a `Finding` of the report. Both have the signature's id, except for `EQUIVALENT_RULES`.
 
 use etcd_logs::{Finding as LogFinding, MemberState, Severity as LogSeverity};
-use model::{Distribution, ProbeErrorKind, ProcessState};
+use model::{ProbeErrorKind, ProcessState};
+use planner::Need;
 
 use super::{alarms, certificates, clock, consistency, disk, expiry, identity, load, process};
 use crate::report::{Finding, Severity};
@@ -108,7 +109,7 @@ fn unhealthy_finding(
     log: &LogReading,
     log_finding: &LogFinding,
 ) -> Finding {
-    let mut finding = to_finding(view, member, log, log_finding);
+    let mut finding = to_finding(member, log, log_finding);
     if is_harmless(log_finding) {
         // Such a message never kept a member from running, and it explains nothing.
         finding.severity = Severity::Info;
@@ -216,7 +217,7 @@ fn healthy_finding(
     if let Some(earlier) = past_slowness::from_log(view, member, log_finding) {
         return Some(earlier);
     }
-    let finding = to_finding(view, member, log, log_finding);
+    let finding = to_finding(member, log, log_finding);
     let severity = match equivalent_rule(member, log_finding) {
         Some(rule) => rule.severity,
         None if is_harmless(log_finding) => Severity::Info,
@@ -244,7 +245,7 @@ fn unlisted_finding(
     if !log.is_crash_cause(cause) {
         return None;
     }
-    let mut finding = to_finding(view, member, log, cause);
+    let mut finding = to_finding(member, log, cause);
     if has_exited_without_removal {
         return Some(super::process::of_non_member(finding));
     }
@@ -255,12 +256,7 @@ fn unlisted_finding(
 
 /// Builds a finding that quotes the last matching log line. Its title and remedy come from the equivalent
 /// rule if there is one, and otherwise from the signature.
-fn to_finding(
-    view: &ClusterView<'_>,
-    member: &MemberView<'_>,
-    log: &LogReading,
-    log_finding: &LogFinding,
-) -> Finding {
+fn to_finding(member: &MemberView<'_>, log: &LogReading, log_finding: &LogFinding) -> Finding {
     let source = log.evidence_source(log_finding);
     if let Some(rule) = equivalent_rule(member, log_finding) {
         let mut finding = rule
@@ -281,8 +277,7 @@ fn to_finding(
         title: title.to_owned(),
         evidence: Vec::new(),
         cause: log_finding.cause.clone(),
-        need: planner::Need::Attention,
-        remedy: planner::Remedy::new(applicable_remedy(view, log_finding), []),
+        remedy: planner::Remedy::new(Need::Attention, [], &log_finding.remedy, []),
         reference: log_finding.references.join(", "),
         symptoms: Vec::new(),
         rank: rank::INDEPENDENT,
@@ -311,7 +306,15 @@ fn add_catalogue_remedy(
     log_finding: &LogFinding,
     mut finding: Finding,
 ) -> Finding {
-    finding.remedy.text = applicable_remedy(view, log_finding);
+    finding.remedy.text.clone_from(&log_finding.remedy);
+    if matches!(finding.remedy.need, Need::Attention | Need::NodeRepair) {
+        let is_known_cause = finding.rank >= rank::CAUSE && finding.id != "unlisted-fatal";
+        finding.remedy.need = if is_known_cause {
+            Need::NodeRepair
+        } else {
+            Need::Attention
+        };
+    }
     let is_unstarted = member.listed().is_some_and(|entry| !entry.is_started());
     let is_join_error = log.is_crash_cause(log_finding) && member.has_failed_to_join();
     if is_unstarted && is_join_error && view.quorum_holds() {
@@ -324,23 +327,4 @@ fn add_catalogue_remedy(
         return super::storage::advise(view, member, finding);
     }
     view.advise_replacement(finding, member)
-}
-
-/// Returns a signature's remedy without the sentences that do not apply to this cluster.
-fn applicable_remedy(view: &ClusterView<'_>, log_finding: &LogFinding) -> String {
-    use Distribution::{K3s, Kubeadm, Rke1, Rke2};
-    let distribution = view.observation.distribution();
-    let is_ruled_out = |sentence: &str| {
-        let mut named = vec![Kubeadm, Rke1, Rke2, K3s];
-        named.retain(|candidate| sentence.contains(candidate.name()));
-        let is_for_others =
-            !named.is_empty() && distribution.is_some_and(|in_use| !named.contains(&in_use));
-        is_for_others || (view.quorum_holds() && sentence.starts_with("If there is no quorum"))
-    };
-    let sentences = log_finding.remedy.split_inclusive(". ");
-    let kept: String = sentences.filter(|it| !is_ruled_out(it)).collect();
-    match kept.trim_end() {
-        "" => log_finding.remedy.clone(),
-        kept => kept.to_owned(),
-    }
 }

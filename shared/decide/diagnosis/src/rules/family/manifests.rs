@@ -5,6 +5,7 @@
 use base::shell::quote;
 use etcd_logs::redact_setting;
 use model::{Distribution, EtcdConfig, ManifestFile, ManifestFolder};
+use planner::Need;
 
 use crate::report::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
@@ -23,6 +24,7 @@ const EXTRA_MANIFEST: Rule = Rule {
     condition: "more than one file in the static pod directory defines an etcd pod",
     authority: "Kubernetes (kubelet reads every file that does not begin with a dot)",
     meaning: "The kubelet runs every file there, including a copy such as etcd.yaml.backup.",
+    need: Need::NodeRepair,
     remedy: "Move the copy out of that directory. Renaming it is not enough.",
     reference: "https://github.com/kubernetes/kubeadm/issues/2823",
 };
@@ -34,6 +36,7 @@ const INVALID_MANIFEST: Rule = Rule {
     condition: "a file in the static pod directory is named after etcd but does not define a pod",
     authority: "Kubernetes (kubelet)",
     meaning: "The kubelet ignores the file, so etcd is not restarted after the running pod exits.",
+    need: Need::NodeRepair,
     remedy: "Fix a copy outside the static pod directory, then move it in.",
     reference: "https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/",
 };
@@ -45,6 +48,7 @@ const NOT_APPLIED: Rule = Rule {
     condition: "a flag differs between the manifest and the pod",
     authority: "kubectl-etcd",
     meaning: "The kubelet is down, has rejected the change, or uses another file.",
+    need: Need::Attention,
     remedy: "Check the kubelet on that node.",
     reference: "https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/",
 };
@@ -142,7 +146,10 @@ fn extra_manifests(
     let finding = EXTRA_MANIFEST
         .finding(subject, cause)
         .with_evidence(&folder.path, names.join(", "))
-        .with_commands(copies.iter().map(move_out));
+        .with_script(
+            view.effects(planner::Effect::Cure, member_of(view, folder)),
+            copies.iter().map(move_out),
+        );
     Some(finding)
 }
 

@@ -46,6 +46,7 @@ pub(crate) const UNSTARTED: Rule = Rule {
     condition: "an entry in the member list has no name",
     authority: "etcd (membership IsStarted)",
     meaning: "An unstarted voting member counts towards the quorum and lowers fault tolerance.",
+    need: Need::Attention,
     remedy: "Start it with --initial-cluster-state=existing and the full list, or remove it.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
@@ -57,6 +58,7 @@ const DUPLICATE_NAME: Rule = Rule {
     condition: "a name occurs twice in the member list",
     authority: "etcd#13757",
     meaning: "A new member would fail to start with \"member count is unequal\".",
+    need: Need::Attention,
     remedy: "If one is permanently gone, remove it by id. Otherwise restart one with another \
              --name.",
     reference: "https://github.com/etcd-io/etcd/issues/13757",
@@ -70,6 +72,7 @@ const DUPLICATE_URL: Rule = Rule {
                 member also has its own",
     authority: "etcd#5244",
     meaning: "One of the entries is wrong, and it still counts towards the quorum.",
+    need: Need::Attention,
     remedy: "Use `-o wide` to see which id answers there. Correct the other member's URL, or \
              remove it if it is permanently gone.",
     reference: "https://github.com/etcd-io/etcd/issues/5244",
@@ -82,6 +85,7 @@ const LISTS_DIFFER: Rule = Rule {
     condition: "the member lists differ in ids, URLs or roles",
     authority: "etcd-diagnosis; etcd#20967",
     meaning: "A member is far behind, or its stores are inconsistent (a defect before 3.5.26).",
+    need: Need::Attention,
     remedy: "Run the check again. If this persists, upgrade to 3.5.26 or later before you add or \
              remove members.",
     reference: "https://github.com/etcd-io/etcd/issues/20967",
@@ -94,6 +98,7 @@ pub(crate) const EVEN_VOTERS: Rule = Rule {
     condition: "the cluster has 2, 4, 6, … voting members",
     authority: "etcd FAQ",
     meaning: "The extra member can fail but adds no fault tolerance.",
+    need: Need::Attention,
     remedy: "Use an odd number of voting members.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
@@ -105,6 +110,7 @@ const TOO_MANY_VOTERS: Rule = Rule {
     condition: "the cluster has more than 7 voting members",
     authority: "etcd FAQ",
     meaning: "Every write waits for a majority; beyond 7 members writes slow down for little gain.",
+    need: Need::Attention,
     remedy: "Reduce the cluster to 5 or 7 voting members.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
@@ -116,6 +122,7 @@ pub(crate) const SINGLE_VOTER: Rule = Rule {
     condition: "1 voter",
     authority: "etcd FAQ",
     meaning: "If it fails, only a snapshot can restore the data.",
+    need: Need::Attention,
     remedy: "Take snapshots regularly, and keep them elsewhere.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
@@ -128,6 +135,7 @@ pub(crate) const MEMBER_WITHOUT_NODE: Rule = Rule {
                 URLs do",
     authority: "cluster-api, Talos, k3s",
     meaning: "The node was deleted, or its addresses differ between Kubernetes and etcd.",
+    need: Need::Attention,
     remedy: "If the node is permanently gone, remove the member. Otherwise correct its URLs.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
@@ -140,6 +148,7 @@ pub(crate) const NODE_WITHOUT_MEMBER: Rule = Rule {
                 static pods, control-plane nodes count if no node has that role",
     authority: "cluster-api, Talos, k3s",
     meaning: "The node's member was removed or never joined.",
+    need: Need::Attention,
     remedy: "If a replacement is unfinished, run `kubectl etcd-replace resume`. Otherwise join \
              the node again or correct its role.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
@@ -154,12 +163,13 @@ pub(crate) const UNLISTED_ADDRESS: Rule = Rule {
                 responding, or if there are at least as many of them as voting members and the \
                 cluster was not recovered",
     authority: "kubectl-etcd",
-    meaning: "The address may be outdated. It may also belong to a member that has your data, if \
-              the cluster that answers was started with empty data directories.",
-    remedy: "Keep its data, and do not replace it or join it to this cluster yet. Check that the \
-             cluster that answers has your data. `kubectl etcd-health db DIRECTORY` shows the \
-             revision and keys in a data directory. If the address is outdated, remove it from \
-             your flags or settings.",
+    meaning: "The address may be outdated. It may also belong to a member that has your data, if the \
+              cluster that answers was started with empty data directories. `kubectl etcd-health db \
+              DIRECTORY` shows the revision and keys in a data directory.",
+    need: Need::Attention,
+    remedy: "Check that the cluster that answers has your data, and until then do not replace it or \
+             join it to this cluster. If the address is outdated, remove it from your flags or \
+             settings.",
     reference: "docs/guides/access.md",
 };
 
@@ -303,11 +313,11 @@ fn check_unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         }
         // If the entry was added as the second voter, it has cost the cluster its quorum.
         if view.failed_join().is_some() {
-            (finding.need, finding.remedy) = (Need::Quorum, view.quorum_remedy());
+            finding.remedy = view.quorum_remedy();
         } else if !view.quorum_holds() {
             let text =
                 "A join can be finished or cancelled only with a quorum. Restore that first.";
-            findings.push(finding.needing(Need::Join).blocked(text.to_owned(), None));
+            findings.push(finding.needing(Need::Join).blocked(text));
             continue;
         }
         findings.push(match member.is_down() && view.quorum_holds() {
@@ -399,10 +409,9 @@ fn unusual_voter_count(view: &ClusterView<'_>) -> Option<Finding> {
                 .with_severity(Severity::Warning)
                 .with_title("a recovery is not finished, so members may be missing")
                 .with_evidence("data directory", format!("locked by run {run}"))
-                .with_remedy(
-                    "Unless the recovery is still running, resume it on the machine that started it. \
-                     That joins the other nodes. Do not start them with their old data.",
-                )
+                .with_remedy("Unless the recovery is still running, resume it on the machine that \
+                              started it, which joins the other nodes. Do not start them with their old \
+                              data.")
                 .with_command(view.commands().resume_command(run)),
         );
     }

@@ -4,7 +4,7 @@
 //! A member's findings merge into the one with the highest [`rank`]. Offsets order the rules of one level.
 
 use model::{Distribution, PodEvent, PodFacts, ProcessObservation};
-use planner::Effect;
+use planner::{Effect, Need};
 
 use super::process::evidence_source;
 use crate::report::{Finding, Severity};
@@ -36,6 +36,7 @@ const REJECTED: Rule = Rule {
     condition: "the pod's phase is Failed with a reason (OutOf…, Evicted, NodeAffinity, …)",
     authority: "Kubernetes (kubelet admission, eviction)",
     meaning: "The kubelet does not retry a static pod that it has rejected.",
+    need: Need::NodeRepair,
     remedy: "Fix the reported cause, then restart the kubelet.",
     reference: "https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/",
 };
@@ -47,6 +48,7 @@ const IMAGE_PULL_FAILED: Rule = Rule {
     condition: "the container waits with ErrImagePull, ImagePullBackOff or ErrImageNeverPull",
     authority: "Kubernetes",
     meaning: "The image is not on the node, and the registry is unreachable or lacks it.",
+    need: Need::NodeRepair,
     remedy: "Load the image on the node, or fix the registry or the image name.",
     reference: "https://kubernetes.io/docs/concepts/containers/images/",
 };
@@ -59,6 +61,7 @@ const CANNOT_START: Rule = Rule {
                 FailedCreatePodSandBox event in the last 15 minutes",
     authority: "Kubernetes (kubelet)",
     meaning: "A host path is missing, or the container runtime is not working.",
+    need: Need::NodeRepair,
     remedy: "Fix the cause in the event. The kubelet retries automatically.",
     reference: "https://kubernetes.io/docs/tasks/debug/debug-application/debug-pods/",
 };
@@ -70,6 +73,7 @@ const PROBES_FAIL: Rule = Rule {
     condition: "at least 3 probes failed, the latest in the last 15 minutes",
     authority: "kubeadm's manifest (8 failures of the liveness probe restart etcd)",
     meaning: "After repeated failures the kubelet restarts etcd, which slows it further.",
+    need: Need::Attention,
     remedy: "Find out why the member's health endpoint fails.",
     reference: "https://kubernetes.io/docs/concepts/configuration/liveness-readiness-startup-probes/",
 };
@@ -81,6 +85,7 @@ const TERMINATION: Rule = Rule {
     condition: "the container is not running and has a termination message",
     authority: "Kubernetes (terminationMessagePath)",
     meaning: "The runtime or etcd reported why it exited, such as a missing mount.",
+    need: Need::Attention,
     remedy: "Fix the cause in the message.",
     reference: "https://kubernetes.io/docs/tasks/debug/debug-application/determine-reason-pod-failure/",
 };
@@ -92,6 +97,7 @@ const NO_POD: Rule = Rule {
     condition: "etcd runs in static pods, and the member's node exists but has no mirror pod",
     authority: "Kubernetes (kubelet)",
     meaning: "The manifest is missing or invalid, or the kubelet is not running.",
+    need: Need::Attention,
     remedy: "Check the static pod directory and the kubelet on that node.",
     reference: "https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/",
 };
@@ -147,8 +153,7 @@ fn check_rejection(
     let finding = REJECTED
         .finding(member.subject(), cause)
         .with_evidence(evidence_source(process), format!("{reason}: {message}"))
-        .with_effects(view.effects(Effect::Start, [member]))
-        .with_commands(restart);
+        .with_script(view.effects(Effect::Start, [member]), restart);
     Some(finding)
 }
 
@@ -266,9 +271,9 @@ fn check_missing_pod(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<
     let finding = NO_POD
         .finding(member.subject(), cause)
         .with_evidence(format!("node {}", node.name), evidence)
-        .with_command(view.commands().kubectl(&format!(
+        .with_command(planner::Command::read(view.commands().kubectl(&format!(
             "get pods --all-namespaces -o wide --field-selector spec.nodeName={}",
             node.name
-        )));
+        ))));
     Some(finding)
 }

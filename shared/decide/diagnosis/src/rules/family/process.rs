@@ -41,6 +41,7 @@ const PAUSED: Rule = Rule {
     condition: "the runtime reports that the process is paused",
     authority: "container runtime",
     meaning: "A paused process accepts connections but does not respond. A pause does not damage its data.",
+    need: Need::Start,
     remedy: "Unpause it; it catches up by itself.",
     reference: "https://docs.docker.com/reference/cli/docker/container/unpause/",
 };
@@ -52,6 +53,7 @@ const RESTARTING: Rule = Rule {
     condition: "the runtime reports that the process is restarting",
     authority: "container runtime",
     meaning: "The process exits soon after every start. Its log shows why.",
+    need: Need::Attention,
     remedy: "Read the end of its log.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
@@ -63,7 +65,8 @@ const EXITED: Rule = Rule {
     condition: "the runtime reports that the process has exited",
     authority: "container runtime",
     meaning: "The process was stopped, or it exited and was not restarted.",
-    remedy: "Check its log to see why it stopped. Then start it.",
+    need: Need::Start,
+    remedy: "Check its log to see why it stopped, and then start it.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
 const CREATED: Rule = Rule {
@@ -74,6 +77,7 @@ const CREATED: Rule = Rule {
     condition: "the runtime reports that the container is created but not started",
     authority: "container runtime",
     meaning: "Nobody started it, or a mount, a port or the command is wrong.",
+    need: Need::Start,
     remedy: "Read the runtime's error and start it.",
     reference: "https://docs.docker.com/reference/cli/docker/container/start/",
 };
@@ -86,6 +90,7 @@ pub(crate) const OOM: Rule = Rule {
                 the last hour",
     authority: "kernel",
     meaning: "A large database, many watchers or large range requests exhausted its memory.",
+    need: Need::NodeRepair,
     remedy: "Raise the memory limit or free up memory, then check the database size.",
     reference: "https://etcd.io/docs/latest/op-guide/hardware/",
 };
@@ -99,6 +104,7 @@ pub(super) const DB_LOCKED: Rule = Rule {
     authority: "etcd (server/storage/backend.go)",
     meaning: "A second etcd or a backup tool holds the lock on member/snap/db, or the disk is \
               very slow. It is not yet known whether the data is sound.",
+    need: Need::NodeRepair,
     remedy: "Run `fuser -v DATA_DIR/member/snap/db` on the node, and stop any process besides this etcd.",
     reference: "https://github.com/kubernetes/kubeadm/issues/2823",
 };
@@ -111,6 +117,7 @@ const DISPLACED: Rule = Rule {
     authority: "kernel",
     meaning: "etcd still uses the files that it opened. Its next start would use whatever is in \
               the data directory, without the writes that it has acknowledged.",
+    need: Need::NodeRepair,
     remedy: "Do not restart it. Save a snapshot, and then replace one member at a time.",
     reference: "docs/reference/maintenance.md",
 };
@@ -122,8 +129,9 @@ pub(crate) const COPIED: Rule = Rule {
     condition: "a member is down, and its write-ahead log has the id of another, healthy member",
     authority: "kubectl-etcd",
     meaning: "etcd takes its id from its data, so two processes would act as one member.",
-    remedy: "Do not start it. If its --data-dir is wrong, correct that. If the data is a copy, stop \
-             etcd on this node and rename `member` in its data directory. Then check again.",
+    need: Need::DataChoice,
+    remedy: "Do not start it, and correct its --data-dir if that is wrong. If the data is a copy, stop \
+             etcd on this node, rename `member` in its data directory, and then check again.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
 const MANIFEST_MOVED: Rule = Rule {
@@ -135,6 +143,7 @@ const MANIFEST_MOVED: Rule = Rule {
                 or one whose data directory has no log.",
     authority: "the files on the node",
     meaning: "An outdated copy could start another version of etcd, or start it on other data.",
+    need: Need::DataAccess,
     remedy: "Choose the member's manifest. etcd stays stopped, and the next check says whether it may start.",
     reference: "docs/guides/runbook.md",
 };
@@ -147,6 +156,7 @@ pub(super) const RESTARTED: Rule = Rule {
     condition: "the process restarted at least 5 times and has been running for less than an hour",
     authority: "cozystack etcd-operator (5 restarts)",
     meaning: "It is running now, but it was restarted several times recently.",
+    need: Need::Attention,
     remedy: "Read its log from before the last start.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
@@ -158,6 +168,7 @@ pub(crate) const NON_MEMBER: Rule = Rule {
     condition: "a running etcd process matches no entry in the member list",
     authority: "kubectl-etcd",
     meaning: "It belongs to a removed member or to another cluster.",
+    need: Need::DataChoice,
     remedy: "Identify the process, and stop it if it is a leftover. Keep its data.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
@@ -171,6 +182,7 @@ pub(crate) const AMBIGUOUS: Rule = Rule {
                 unique, and neither its URLs nor its log identify it",
     authority: "kubectl-etcd; etcd#13757",
     meaning: "Several members or processes share its name, so it is attributed to none of them.",
+    need: Need::Attention,
     remedy: "Compare its --initial-advertise-peer-urls and its data with the member list before it is \
              started, stopped or replaced.",
     reference: "https://github.com/etcd-io/etcd/issues/13757",
@@ -243,13 +255,23 @@ fn displaced_data(
     let finding = DISPLACED
         .finding(member.subject(), cause)
         .with_evidence(evidence_source(process), evidence)
-        .with_remedy("Then replace one member at a time.");
+        .with_remedy(
+            "Save a snapshot now, and then replace one member at a time. Do not restart it, \
+                      and rename a missing data directory back if you can, because etcd soon exits \
+                      without it.",
+        );
     let mut finding = view.advise_replacement(finding, member);
-    let remedy = &mut finding.remedy;
-    let urgent_advice = "Do not restart it. Save a snapshot now. etcd soon exits if its data directory is \
-                 missing, so rename that back if you can, or else replace that member first. ";
-    remedy.text.insert_str(0, urgent_advice);
-    remedy.prepend_commands(&[view.commands().snapshot_command()]);
+    let snapshot = [view.commands().snapshot_command()];
+    if finding.remedy.is_automatic() {
+        finding.remedy.prepend_commands(&snapshot);
+    } else {
+        let text = "Save a snapshot now. Do not restart it, and rename a missing data directory back if \
+                    you can, because etcd soon exits without it.";
+        finding
+            .remedy
+            .before
+            .insert(0, planner::Remedy::new(Need::Attention, [], text, snapshot));
+    }
     Some(finding)
 }
 
@@ -316,7 +338,7 @@ fn state_finding(
     if let Some(error) = process.error.as_deref().filter(|e| !e.is_empty()) {
         finding = finding.with_evidence(evidence_source(process), error);
     }
-    Some(with_need(view, process, finding))
+    Some(with_advice(view, process, finding))
 }
 
 /// A title and a cause, if the last run did not end by itself. An OOM kill has its own finding.
@@ -356,25 +378,23 @@ fn kill(process: &ProcessObservation) -> Option<(&'static str, &'static str)> {
     }
 }
 
-fn with_need(view: &ClusterView<'_>, process: &ProcessObservation, finding: Finding) -> Finding {
+fn with_advice(view: &ClusterView<'_>, process: &ProcessObservation, finding: Finding) -> Finding {
     let log = view.commands().log_command(process);
     match process.state {
         ProcessState::Restarting => finding.with_command(log),
         // The kubelet deletes the log of a pod whose manifest is gone.
-        ProcessState::Exited if process.has_stopped_manifest() => finding
-            .needing(Need::Start)
-            .with_remedy("Start the member, which puts its manifest back."),
-        ProcessState::Exited => finding.needing(Need::Start).with_command(log),
-        _ => finding.needing(Need::Start),
+        ProcessState::Exited if process.has_stopped_manifest() => {
+            finding.with_remedy("Start the member, which puts its manifest back.")
+        }
+        ProcessState::Exited => finding.with_command(log),
+        _ => finding,
     }
 }
 
 fn moved_manifests(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let choices = view.manifest_choices(member);
     let cause = "the static pod directory has no etcd manifest, and it is not certain which file is the member's";
-    let finding = MANIFEST_MOVED
-        .finding(member.subject(), cause)
-        .needing(Need::DataAccess);
+    let finding = MANIFEST_MOVED.finding(member.subject(), cause);
     let paths = member
         .observed
         .process

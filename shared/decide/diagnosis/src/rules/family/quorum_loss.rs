@@ -5,10 +5,8 @@
 use model::{Distribution, ListSource};
 use planner::Need;
 
-use crate::blockers::would_fail;
 use crate::report::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, Rule, rank};
-use crate::view::labels;
 
 pub(crate) const FAMILY: Family = Family {
     name: "quorum",
@@ -24,8 +22,11 @@ pub(crate) const LOST: Rule = Rule {
     condition: "no voting member serves a linearizable read with the listed ids, and either fewer \
                 than ⌊n/2⌋+1 can still be running or a running one reports that it has no leader",
     authority: "raft; etcd FAQ",
-    meaning: "etcd rejects writes and linearizable reads, so the Kubernetes API is down. That \
-              alone loses no data.",
+    meaning: "etcd rejects writes and linearizable reads, so the Kubernetes API is down. That alone \
+              loses no data. Members that start without their data can outvote the one that has it, so \
+              the files are compared first. A recovery refuses while a voter has a fault that new data \
+              does not fix.",
+    need: Need::Quorum,
     remedy: "Run `kubectl etcd-replace recover --dry-run`. It compares the members' files, and \
              prints the commands that start them or, if too few have intact data, a recovery plan.",
     reference: "https://etcd.io/docs/latest/op-guide/recovery/",
@@ -41,6 +42,7 @@ pub(crate) const SLOW: Rule = Rule {
     authority: "raft (CheckQuorum)",
     meaning: "The cluster has a quorum, but slow disks, a lack of CPU, a slow network or high \
               load make requests time out.",
+    need: Need::Attention,
     remedy: "Do not restart or replace a member, because catching up adds load. Check disks, CPU \
              and client load, starting with the leader.",
     reference: "https://etcd.io/docs/latest/faq/",
@@ -69,16 +71,8 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let reason = member.health.reason().unwrap_or("healthy");
         finding = finding.with_evidence(member.label(), reason);
     }
-    (finding.need, finding.remedy) = (Need::Quorum, view.quorum_remedy());
-    // These voters have a fault that new data would not fix, so a recovery refuses to run.
-    let faulty_voters = labels(view.voters().filter(|it| would_fail(view, it).is_some()));
-    let has_dry_run = finding.remedy.commands.iter().any(|it| !it.is_read_only());
-    if !faulty_voters.is_empty() && has_dry_run {
-        finding.remedy.text += &format!(
-            " New data does not fix the fault of {faulty_voters}, so correct it as this report describes. \
-             Until then, the dry run only shows the state of the files and refuses (would-fail)."
-        );
-    }
+    finding.remedy = view.quorum_remedy();
+
     // The configuration of the first server names only that server, however many have joined it.
     let mut processes = view
         .observation
@@ -93,11 +87,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             Some(Distribution::Rke2 | Distribution::K3s | Distribution::Kubeadm)
         )
     {
-        finding.remedy.text.insert_str(
-            0,
-            "This applies only if the cluster has one server, which this node does not show. Other \
-             servers may still have a quorum, so first repeat this check with `--ssh` for each. ",
-        );
+        "If the cluster has other servers, which this node does not show, first repeat this check with \
+         `--ssh` for each. Only if it has one server, check its files with the dry run before you start \
+         or wipe it."
+            .clone_into(&mut finding.remedy.text);
     }
     findings.push(finding);
 }
@@ -114,6 +107,8 @@ fn slow_cluster_finding(view: &ClusterView<'_>) -> Option<Finding> {
             finding = finding.with_member_evidence("status", member, evidence);
         }
     }
-    let again = format!("{} --command-timeout 30s", view.commands().health_command());
+    let again = view
+        .commands()
+        .health_with(&["--command-timeout 30s".to_owned()]);
     Some(finding.with_command(again))
 }

@@ -5,7 +5,7 @@
 use base::shell::quote;
 use model::url::host;
 use model::{Distribution, ProbeErrorKind, ProcessState, Via};
-use planner::{Command, Effect};
+use planner::{Command, Need};
 
 use super::{certificates, expiry};
 use crate::procedures::static_pod::moved_manifest_hint;
@@ -39,6 +39,7 @@ const UNREACHABLE: Rule = Rule {
     condition: "the connection to its client URL times out, or there is no route",
     authority: "--dial-timeout",
     meaning: "The node is off, or packets are dropped on the way. etcd may still be running.",
+    need: Need::Attention,
     remedy: "If the machine should be running, check its power, its network and any firewall on \
              ports 2379 and 2380. Do not replace the member while it may be running.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
@@ -51,6 +52,7 @@ const REFUSED: Rule = Rule {
     condition: "the connection to its client URL is refused",
     authority: "TCP",
     meaning: "etcd has exited, crashes during startup, or has a wrong client URL.",
+    need: Need::Attention,
     remedy: "Check the etcd process and its log on that host.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
@@ -62,6 +64,7 @@ pub(crate) const NO_ANSWER: Rule = Rule {
     condition: "the connection succeeds, but every request times out",
     authority: "--command-timeout",
     meaning: "etcd is frozen, or it is waiting for a quorum, its database lock or its disk.",
+    need: Need::Attention,
     remedy: "Check the process, the lock on member/snap/db, and the disk.",
     reference: "https://etcd.io/docs/latest/faq/",
 };
@@ -73,6 +76,7 @@ const NAME_UNRESOLVED: Rule = Rule {
     condition: "the host name of its client URL does not resolve",
     authority: "DNS",
     meaning: "This machine cannot resolve the name. The other members may be able to.",
+    need: Need::Attention,
     remedy: "If only the nodes or a Docker network resolve it, add `--ssh` or `--docker-host`. Otherwise fix DNS.",
     reference: "https://etcd.io/docs/latest/op-guide/clustering/",
 };
@@ -84,6 +88,7 @@ pub(crate) const NO_QUORUM_READ: Rule = Rule {
     condition: "a status request or serializable read succeeds, but a linearizable read fails",
     authority: "etcd API guarantees",
     meaning: "It has no contact with a leader that has a quorum.",
+    need: Need::Attention,
     remedy: "Check its peer port (2380) to and from the other members.",
     reference: "https://etcd.io/docs/latest/learning/api_guarantees/",
 };
@@ -95,6 +100,7 @@ const SERVER_ERROR: Rule = Rule {
     condition: "etcd returns an error for a read",
     authority: "etcd API",
     meaning: "etcd is running but rejects the request.",
+    need: Need::Attention,
     remedy: "Fix the cause that the error reports.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
@@ -106,6 +112,7 @@ const CONNECTION_DROPPED: Rule = Rule {
     condition: "the connection succeeds, then closes without a response",
     authority: "TCP",
     meaning: "etcd exited during the request, or a proxy or another process closed the connection.",
+    need: Need::Attention,
     remedy: "Check the etcd process and its log on that host.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
@@ -118,6 +125,7 @@ const TLS: Rule = Rule {
                 members respond",
     authority: "TLS",
     meaning: "This member's certificate, key or CA file differs from the others'.",
+    need: Need::Attention,
     remedy: "Compare its --cert-file, --key-file and --trusted-ca-file with the other members'.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
@@ -129,6 +137,7 @@ const PLAIN_HTTP: Rule = Rule {
     condition: "its port uses the other protocol, while other members respond",
     authority: "TLS",
     meaning: "Its --listen-client-urls and its advertised client URL have different schemes.",
+    need: Need::Attention,
     remedy: "Make --listen-client-urls and --advertise-client-urls agree on http or https.",
     reference: "https://etcd.io/docs/latest/op-guide/security/",
 };
@@ -140,6 +149,7 @@ const NOT_ETCD: Rule = Rule {
     condition: "its port does not serve etcd's v3 API, while other members respond",
     authority: "etcd API",
     meaning: "Another process is using the port, or the address now belongs to another machine.",
+    need: Need::Attention,
     remedy: "Find the process that is listening by running `ss -ltnp` on the node.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
@@ -151,6 +161,7 @@ const NOT_CHECKED: Rule = Rule {
     condition: "a listed member has no endpoint that can be queried from this machine",
     authority: "kubectl-etcd",
     meaning: "The access method in use cannot reach this member.",
+    need: Need::Attention,
     remedy: "Pass its endpoint with `--endpoints`, or reach its node with `--ssh`.",
     reference: "docs/guides/access.md",
 };
@@ -186,8 +197,14 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
         && member.observed.process.is_none()
         && let Some(site) = view.observation.site()
     {
-        let finding = NAME_UNRESOLVED.finding(member.subject(), format!("no container in {site} has its name")).with_title("the member's container was not found").with_evidence(member.endpoint(), &error.message)
-        .with_remedy("Create the container again without starting it. The next check then says whether to start or replace the member.");
+        let finding = NAME_UNRESOLVED
+            .finding(
+                member.subject(),
+                format!("no container in {site} has its name"),
+            )
+            .with_title("the member's container was not found")
+            .with_evidence(member.endpoint(), &error.message)
+            .with_remedy("Create the container again without starting it. The next check then says whether to start or replace the member.");
         return Some(finding);
     }
     let (rule, cause) = rule_and_cause(member, error.kind)?;
@@ -304,10 +321,20 @@ fn advise_login(view: &ClusterView<'_>, login: &model::FailedLogin, finding: Fin
         view.commands(),
     );
     match &login.jump_host {
-        Some(jump) => finding.with_remedy(format!("ssh cannot reach its node from here, but the node answers {jump}. Check again through that host."))
-            .with_command(Command::check(format!("{} --ssh-jump {}", commands.health_command(), base::shell::quote_for_user(jump)))),
-        None => finding.with_remedy("Its node shows the cause. Make the ssh login work, and then check again.")
-            .with_commands([Command::read(format!("ssh {} true", commands.ssh_arguments(&login.destination))), commands.health_command()]),
+        Some(jump) => finding
+            .with_remedy(format!(
+                "ssh cannot reach its node from here, but the node answers {jump}. Check again through that host."
+            ))
+            .with_command(commands.health_with(&[format!("--ssh-jump {}", quote(jump))])),
+        None => finding
+            .with_remedy("Its node shows the cause. Make the ssh login work, and then check again.")
+            .with_commands([
+                Command::read(format!(
+                    "ssh {} true",
+                    commands.ssh_arguments(&login.destination)
+                )),
+                commands.health_command(),
+            ]),
     }
 }
 
@@ -321,26 +348,29 @@ fn advise_on_missing_pod(
     if !is_kubeadm || view.observation.access.via != Via::Ssh || member.is_seen_on_node() {
         return finding;
     }
-    let remedy = format!(
-        "No etcd pod was seen on its node. {}",
-        moved_manifest_hint()
-    );
-    if !view.may_start_members() {
+    let mut manifests = view
+        .observation
+        .manifest_folders
+        .iter()
+        .flat_map(|folder| &folder.files)
+        .flat_map(|file| &file.config);
+    if manifests.any(|config| config.get("name") == Some(member.label())) {
+        let journal = view
+            .commands()
+            .on_member(member.observed, "journalctl --unit kubelet --lines 100");
         return finding
-            .with_remedy(remedy)
-            .with_command(view.recover_dry_run_command());
+            .with_remedy("Read in the kubelet's log why it does not run the etcd manifest.")
+            .with_command(Command::read(journal));
     }
-    let remedy = format!(
-        "{remedy} The next check then says whether it may start. Otherwise, if its manifest is in place and does \
-         not set --force-new-cluster, restart the kubelet."
-    );
-    let restart = view
-        .commands()
-        .on_member(member.observed, "systemctl restart kubelet");
     finding
-        .with_remedy(remedy)
-        .with_effects(view.effects(Effect::Start, [member]))
-        .with_command(restart)
+        .with_remedy(format!(
+            "No etcd pod was seen on its node. {}",
+            moved_manifest_hint()
+        ))
+        .with_command(match view.may_start_members() {
+            true => view.commands().health_command(),
+            false => view.recover_dry_run_command(),
+        })
 }
 
 /// Adds the commands that investigate the failure, and a removal if the machine may be gone.

@@ -3,6 +3,7 @@
 //! Reports missing precautions: etcd's corruption check, and a container's restart policy.
 
 use model::{ProcessKind, ProcessState};
+use planner::Need;
 
 use super::process;
 use crate::report::{Finding, Severity, Subject};
@@ -23,6 +24,7 @@ const CORRUPTION_CHECKS: Rule = Rule {
                 InitialCorruptCheck feature gate in its flags or environment",
     authority: "etcd data corruption guide",
     meaning: "With the check, a member with inconsistent data refuses to start.",
+    need: Need::Attention,
     remedy: "Add --experimental-initial-corrupt-check=true (3.4, 3.5) or \
              --feature-gates=InitialCorruptCheck=true (3.6 and later).",
     reference: "https://etcd.io/docs/latest/op-guide/data_corruption/",
@@ -36,6 +38,7 @@ const RESTART_POLICY: Rule = Rule {
                 unless-stopped",
     authority: "Docker; RKE1 uses always",
     meaning: "After a reboot this member stays down, unless a service starts it.",
+    need: Need::Attention,
     remedy: "Set the restart policy. This does not restart the container.",
     reference: "https://docs.docker.com/engine/containers/start-containers-automatically/",
 };

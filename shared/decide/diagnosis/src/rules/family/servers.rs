@@ -2,6 +2,7 @@
 
 //! Rules for the RKE2 or k3s server that manages a member.
 
+use base::plugin::Plugin;
 use planner::Need;
 
 use super::{alarms, consistency, kubelet, kubernetes, process, quorum_loss};
@@ -23,6 +24,7 @@ const FAILING: Rule = Rule {
     condition: "RKE2's unit is stopped or keeps failing, and its etcd pod has outlived it",
     authority: "systemd",
     meaning: "The node has no kubelet, so nothing restarts etcd or the API server.",
+    need: Need::Attention,
     remedy: "Read its journal, correct the cause, and start the unit.",
     reference: "docs/guides/services.md",
 };
@@ -35,6 +37,7 @@ const NEEDS_NODE: Rule = Rule {
     condition: "only the Kubernetes API of a k3s cluster was reached",
     authority: "k3s",
     meaning: "k3s embeds etcd, so there is no pod to ask. This says nothing about the members.",
+    need: Need::Attention,
     remedy: "This command reads the certificates with a temporary pod on one server. To create no \
              pod, use `--ssh USER@SERVER` instead.",
     reference: "docs/guides/services.md",
@@ -67,9 +70,10 @@ fn failing_unit(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findi
             signature.title, signature.id
         );
         finding.remedy.text = match signature.needs_new_data() {
-true => "That does not prove damage, because RKE2 reads a copy that it made while etcd was writing \
+            true => "That does not prove damage, because RKE2 reads a copy that it made while etcd was writing \
                      (rke2#9785). Save a snapshot, and then restart the member.".to_owned(),
-false => signature.remedy.clone() };
+            false => signature.remedy.clone(),
+        };
         if signature.needs_new_data() {
             finding = finding
                 .with_command(view.commands().snapshot_command())
@@ -96,12 +100,10 @@ pub(crate) fn merge_missing_access(view: &ClusterView<'_>, findings: &mut Vec<Fi
             format!("EtcdIsVoter is {condition}"),
         );
     }
-    let command = view
-        .commands()
-        .without_via("kubectl etcd-health", model::Via::Api);
-    findings.push(finding.with_command(planner::Command::check(format!(
-        "{command} --via api-helper"
-    ))));
+    let flags = view.commands().flags_switched_to("--via api-helper");
+    findings.push(finding.with_command(planner::Command::check(
+        Plugin::Health.line_with("", &flags),
+    )));
 }
 
 /// Reports a full database as the cause of the servers' restarts.
@@ -112,7 +114,6 @@ pub(crate) fn merge_full_database(view: &ClusterView<'_>, findings: &mut Vec<Fin
     let cause = "the database reached the quota, and the servers keep restarting etcd until it accepts writes";
     let mut finding = alarms::NOSPACE
         .finding(Subject::Cluster, cause)
-        .needing(Need::Quota)
         .with_rank(rank::ROOT);
     finding.remedy = remedy;
     for member in &restarted {

@@ -10,6 +10,7 @@ use crate::rules::histogram::{since_process_start, timing};
 use crate::rules::latency::{ELECTIONS_METRIC, Latency, ROUND_TRIP_METRIC, format_duration};
 use crate::rules::past_slowness::SLOW_EARLIER;
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
+use planner::Need;
 
 /// This family replaces findings of other families, so it runs last.
 pub(crate) const FAMILY: Family = Family {
@@ -40,6 +41,7 @@ const UNDETERMINED: Rule = Rule {
                 no figure explains it",
     authority: "etcd FAQ (100 ms)",
     meaning: "The cause was not measured, or cannot be seen from the node, such as a busy hypervisor.",
+    need: Need::Attention,
     remedy: "Measure for longer with `--sample 30s`.",
     reference: "docs/reference/slowness.md",
 };
@@ -139,8 +141,9 @@ fn advise_moving_leader(view: &ClusterView<'_>, cause: &mut Finding, slow_subjec
             .leader()
             .is_none_or(|it| view.fsync_time(it) > Some(STALLED_FSYNC));
     if view.quorum.voters > 1 && is_stalled {
-        let advice = "Every write waits for this leader. It is so slow that `move-leader` is unlikely to succeed. ";
-        return cause.remedy.text.insert_str(0, advice);
+        cause.cause += "; every write waits for this leader, which is so slow that `move-leader` is \
+                        unlikely to succeed";
+        return;
     }
     // Read times are no guide, because a slow leader delays every follower's reads. Instead, a member counts
     // as fast if it was measured and no cause was found on it.
@@ -150,10 +153,16 @@ fn advise_moving_leader(view: &ClusterView<'_>, cause: &mut Finding, slow_subjec
     };
     if let Some((successor, command)) = view.move_leader_command(is_fast) {
         let name = successor.label();
-        let advice =
-            format!("Every write waits for this leader, so move the leadership to {name} first. ");
-        cause.remedy.text.insert_str(0, &advice);
-        cause.remedy.commands.insert(0, command.into());
+        let advice = format!(
+            "Every write waits for this leader, so move the leadership to {name} \
+                              first."
+        );
+        cause.remedy.before.push(planner::Remedy::new(
+            Need::Attention,
+            [],
+            advice,
+            [command.into()],
+        ));
     }
 }
 
@@ -262,6 +271,8 @@ fn undetermined(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Fin
     let finding = UNDETERMINED.finding(latency.member.subject(), cause);
     Some(match latency.node {
         Some(_) => finding,
-        None => finding.with_remedy("Add `--ssh USER@HOST`, so that the check can read the nodes and test the links between them."),
+        None => {
+            finding.with_remedy("Add `--ssh USER@HOST`, so that the check can read the nodes and test the links between them.")
+        }
     })
 }

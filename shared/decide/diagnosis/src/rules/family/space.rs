@@ -4,6 +4,7 @@
 
 use base::human::human_bytes;
 use model::Status;
+use planner::Need;
 
 use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
@@ -27,6 +28,7 @@ pub(crate) const QUOTA: Rule = Rule {
                 quota cannot be read, it is between 80 % and 100 % of etcd's default (warning)",
     authority: "etcd-diagnosis (80 %), OpenShift runbook (85 %), etcd mixin (95 %)",
     meaning: "At the quota, etcd raises NOSPACE and rejects writes.",
+    need: Need::Maintenance,
     remedy: "If much of it is free, defragment one member at a time, the leader last. Otherwise \
              find out what fills it, or raise the quota with \
              `kubectl etcd-replace defrag --quota SIZE`, to at most 8 GiB.",
@@ -41,6 +43,7 @@ pub(crate) const FRAGMENTED: Rule = Rule {
                 and over 100 MiB is in use",
     authority: "cluster-etcd-operator (45 %, 100 MB), etcd mixin (0.5, 100 MiB)",
     meaning: "Free pages count towards the quota until the database is defragmented.",
+    need: Need::Maintenance,
     remedy: "Defragment one member at a time, the leader last. A member is unavailable meanwhile.",
     reference: "https://etcd.io/docs/latest/op-guide/maintenance/#defragmentation",
 };
@@ -88,8 +91,7 @@ fn near_quota_finding(
         .finding(member.subject(), cause)
         .with_severity(severity)
         .with_member_evidence("status", member, evidence);
-    let top =
-        (!may_shrink(status)).then(|| view.commands().with_access_flags("kubectl etcd-health top"));
+    let top = (!may_shrink(status)).then(|| view.commands().top_command());
     Some(advise_defrag(view, member, finding, may_shrink(status)).with_commands(top))
 }
 
@@ -105,11 +107,7 @@ fn advise_defrag(
         .then(|| view.commands().defrag_command());
     let finding = finding.with_commands(defrag);
     if let Some(blocker) = view.defrag_blockers().into_iter().next() {
-        let remedy = format!(
-            "Do not defragment yet: {}. {}",
-            blocker.sentence, blocker.remedy
-        );
-        return finding.blocked(remedy, Some(blocker));
+        return finding.blocked_by("Do not defragment yet", &blocker);
     }
     if member.observed.is_learner() && would_free_space {
         return finding

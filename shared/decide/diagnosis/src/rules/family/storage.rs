@@ -52,7 +52,7 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     // The log lines go last, because they repeat the title and a short report shows only the first lines.
     finding.evidence.rotate_left(log_evidence_count);
 
-    match finding.need {
+    match finding.remedy.need {
         Need::Start => finding,
         _ => finding.with_command(view.commands().health_command()),
     }
@@ -78,7 +78,7 @@ pub(crate) fn unreported_ownership(
         .filter(|it| it.is_unwritable() && member.is_down() && finding.id != "perm")?;
     let empty = Finding {
         evidence: Vec::new(),
-        remedy: Remedy::default(),
+        remedy: Remedy::new(Need::DataAccess, [], "", []),
         ..finding.clone()
     };
     Some(advise_ownership(
@@ -107,8 +107,8 @@ fn advise_ownership(
         return fault_is_gone(view, member, finding)
             .with_evidence("node", facts)
             .with_remedy(
-                "The owner and the mode are correct now. If the member still fails, check the \
-             path in its log, ACLs, and the SELinux label.",
+                "The owner and the mode are correct now, so if a start still fails, check the \
+                          path in its log, ACLs, and the SELinux label.",
             );
     };
     let facts = format!(
@@ -141,9 +141,12 @@ fn advise_ownership(
     let command = join(["sh", "-c", script.join(" && ").as_str()]);
     finding
         .with_remedy(format!(
-            "Give the data to user {user}. With SELinux, also run `restorecon -R` on the directory."
+            "Give the data to user {user}. With SELinux, also restore the labels of the directory."
         ))
-        .with_command(view.commands().on_member(member.observed, &command))
+        .with_script(
+            view.effects(planner::Effect::Cure, [member]),
+            [view.commands().on_member(member.observed, &command)],
+        )
 }
 
 /// Adds the disk usage and, if space or inodes are still short, a command that shows why.
@@ -179,7 +182,8 @@ fn advise_freeing_space(
     }
     if file_system.free_bytes >= STARTUP_BYTES {
         return fault_is_gone(view, member, finding).with_remedy(
-            "The file system has free space now. If the member fails again, free more space.",
+            "The file system has free space now, so free more only if a start fails \
+                          again.",
         );
     }
     let mut entries = Vec::new();

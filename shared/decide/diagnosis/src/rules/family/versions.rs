@@ -4,6 +4,7 @@
 
 use model::MemberObservation;
 use model::releases::{self, Releases};
+use planner::Need;
 
 use crate::report::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, Rule, rank};
@@ -30,6 +31,7 @@ const SKEW: Rule = Rule {
     condition: "the members' minor versions are one apart",
     authority: "etcd upgrade guides",
     meaning: "This is normal only during an upgrade.",
+    need: Need::Attention,
     remedy: "Finish the upgrade, one member at a time.",
     reference: "https://etcd.io/docs/latest/upgrades/",
 };
@@ -42,6 +44,7 @@ const WIDE_SKEW: Rule = Rule {
     authority: "etcd upgrade guides",
     meaning: "etcd supports a difference of only one minor version. Beyond that, a member cannot \
               rejoin after a restart.",
+    need: Need::Attention,
     remedy: "Bring the members to one version, one minor version at a time.",
     reference: "https://etcd.io/docs/latest/upgrades/",
 };
@@ -53,6 +56,7 @@ const STORAGE_SKEW: Rule = Rule {
     condition: "members report different storage versions (3.6 and later)",
     authority: "etcd-diagnosis",
     meaning: "The databases have different formats: an upgrade or downgrade stopped halfway.",
+    need: Need::Attention,
     remedy: "Finish the upgrade or downgrade. `etcdctl endpoint status` shows its state.",
     reference: "https://etcd.io/docs/latest/downgrades/downgrading-etcd/",
 };
@@ -64,6 +68,7 @@ const INCONSISTENCY: Rule = Rule {
     condition: "a member runs 3.5.0 to 3.5.5 (warning), up to 3.5.22, or 3.6.0 to 3.6.4 (info)",
     authority: "etcd#13766",
     meaning: "A crash or a defragmentation can silently make a member's data differ.",
+    need: Need::Attention,
     remedy: "Upgrade to the latest patch release. Until then, defragment only healthy members.",
     reference: "https://github.com/etcd-io/etcd/issues/13766",
 };
@@ -75,6 +80,7 @@ const REMOVAL_PANIC: Rule = Rule {
     condition: "a member runs 3.5.0, or 3.6.0 to 3.6.3 (etcd#20340)",
     authority: "etcd#13196; reproduced",
     meaning: "After a member is removed, the others can panic at their next restart.",
+    need: Need::Attention,
     remedy: "Upgrade to the latest patch release before you remove or replace a member.",
     reference: "https://github.com/etcd-io/etcd/issues/13196",
 };
@@ -86,6 +92,7 @@ const END_OF_LIFE: Rule = Rule {
     condition: "a member runs 3.4 (last released in June 2026) or older",
     authority: "etcd releases",
     meaning: "It receives no security or data corruption fixes.",
+    need: Need::Attention,
     remedy: "Upgrade one minor version at a time, to a version that your Kubernetes supports.",
     reference: "https://etcd.io/docs/latest/op-guide/versioning/",
 };

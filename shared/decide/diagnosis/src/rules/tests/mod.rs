@@ -23,5 +23,6 @@ mod reachability;
 mod restarts;
 mod slowness;
 mod starts;
+pub(super) mod steps;
 mod two_faults;
 mod whole_cluster;

@@ -2,6 +2,8 @@
 
 //! Reads a node's addresses, certificates and settings files, for the diagnosis and its printed commands.
 
+use std::collections::BTreeMap;
+
 use etcd_api::certificate_facts;
 use futures_util::future::join_all;
 use kubernetes::pod_from_yaml;
@@ -11,7 +13,7 @@ use machine::systemd::{Unit, UnitError, inherited_etcd_variable};
 use model::ServerFacts;
 use model::{
     ACTIVE_MANIFEST, CertificateFile, CertificateRole, Distribution, EtcdConfig, HostAddress,
-    HostFacts, RequestFiles, STOPPED_MANIFEST, SigningFiles,
+    HostFacts, Place, RequestFiles, STOPPED_MANIFEST, SigningFiles,
 };
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
@@ -48,10 +50,18 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
     if installation.file.starts_with("/proc/") {
         return None;
     }
-    let (addresses, (certificates, empty_certificates), settings_files, unchecked, server) = tokio::join!(
+    let (
+        addresses,
+        (certificates, empty_certificates),
+        settings_files,
+        setting_places,
+        unchecked,
+        server,
+    ) = tokio::join!(
         machine.run(&["ip", "-oneline", "address", "show"]),
         certificates(machine, installation),
         settings_files(machine, installation),
+        setting_places(machine, installation),
         unchecked_settings(machine, installation),
         server_facts(machine, installation)
     );
@@ -62,6 +72,7 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
         certificates,
         empty_certificates,
         settings_files,
+        setting_places,
         moved_manifests: installation.moved_manifests.clone(),
         unit: installation.unit.clone(),
         server,
@@ -138,6 +149,44 @@ async fn settings_files(machine: &dyn Machine, installation: &Installation) -> V
     let existing = async |path: &&str| machine.exists(path).await.then(|| (*path).to_owned());
     let files = join_all(candidates.iter().map(existing)).await;
     files.into_iter().flatten().collect()
+}
+
+/// Finds the lines that set each flag: as an argument, a variable or a key of a configuration file.
+async fn setting_places(
+    machine: &dyn Machine,
+    installation: &Installation,
+) -> BTreeMap<String, Vec<Place>> {
+    let paths = match installation.distribution {
+        Some(Distribution::Kubeadm) => std::slice::from_ref(&installation.file),
+        _ => &installation.unit_files,
+    };
+    let texts = join_all(paths.iter().map(|path| machine.read_text(path))).await;
+    let mut places: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (path, text) in paths.iter().zip(texts) {
+        let text = text
+            .unwrap_or_default()
+            .to_lowercase()
+            .replace("etcd_", "--")
+            .replace('_', "-");
+        for (line, content) in (1..)
+            .zip(text.lines())
+            .filter(|(_, content)| !content.trim_start().starts_with(['#', ';']))
+        {
+            let words = content.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
+            let key = content.split_once(':').map(|(key, _)| key);
+            for flag in words
+                .filter_map(|word| word.strip_prefix("--"))
+                .chain(key)
+                .filter(|flag| installation.config.get(flag).is_some())
+            {
+                places.entry(flag.to_owned()).or_default().push(Place {
+                    path: path.clone(),
+                    line,
+                });
+            }
+        }
+    }
+    places
 }
 
 /// Whether a line sets a URL, or a bare address from which URLs may be built.

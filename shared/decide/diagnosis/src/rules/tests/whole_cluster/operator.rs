@@ -195,7 +195,9 @@ impl Operator<'_> {
             .or_else(|| number_after(arguments, "a10000000000000"))
             .unwrap_or(0);
         let has_hidden_files = self.world.nodes.iter().any(|it| it.has(&[Unreadable]));
-        self.world.nodes[index].clear(&[Unreadable]);
+        if verb != "stop" {
+            self.world.nodes[index].clear(&[Unreadable]);
+        }
         let observation = self.world.observe(self.distribution);
         let mut view = ClusterView::new(&observation);
         let target = Target::new(Some(&listed(index + 1)), None);
@@ -214,6 +216,7 @@ impl Operator<'_> {
                     .chain(blocker)
                     .collect()
             }
+            "stop" => Vec::from_iter(view.stop_refusal(view.member_of(&target).unwrap())),
             "node" => Candidate::new(view, target).blockers(),
             "defrag" => view.defrag_blockers(),
             _ => Vec::new(),
@@ -240,6 +243,7 @@ impl Operator<'_> {
             None => {
                 match verb {
                     "restart" => self.restart(index)?,
+                    "stop" => self.world.stop(index)?,
                     "node" => {
                         self.world.stop(index)?;
                         self.renew_at_start(index)?;
