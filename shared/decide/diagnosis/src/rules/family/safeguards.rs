@@ -79,7 +79,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             let finding = RESTART_POLICY
                 .finding(member.subject(), cause)
                 .with_evidence(process::evidence_source(etcd_process), evidence)
-                .with_command(view.commands().restart_always_command(etcd_process));
+                .with_script([], [view.commands().restart_always_command(etcd_process)]);
             findings.push(finding);
         }
     }
