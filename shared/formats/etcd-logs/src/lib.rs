@@ -34,8 +34,8 @@ pub use catalogue::{
     RESTART_LOOP, ResolvingEvent, Severity, Signature, TextKind, VersionRange, catalogue,
 };
 pub use diagnosis::{
-    DiagnosedWindow, ExitKind, ExitNote, Finding, LogDiagnosis, MemberState, Note, Verdict,
-    report_text,
+    DiagnosedWindow, ExitKind, ExitNote, Finding, FurtherAdvice, LogDiagnosis, MemberState, Note,
+    Verdict, report_text,
 };
 pub use error::{LogError, MAX_MEMBERS};
 pub use explain::{catalogue_markdown, explain, explain_list, wrap};

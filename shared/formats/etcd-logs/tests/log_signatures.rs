@@ -308,3 +308,16 @@ fn the_scanner_finds_in_a_whole_log_what_it_finds_in_a_line() {
     }
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }
+
+#[test]
+fn every_remedy_fits_in_a_step_of_a_plan() {
+    for signature in load_catalogue().signatures() {
+        let variants = [&signature.rancher_remedy, &signature.workload_remedy];
+        for text in variants.into_iter().flatten().chain([&signature.remedy]) {
+            assert!(text.len() <= 250 && text.split(". ").count() <= 2, "{text}");
+            for phrase in ["no quorum", "replace recover", "have not run", "kubeadm"] {
+                assert!(!text.contains(phrase), "{text}");
+            }
+        }
+    }
+}

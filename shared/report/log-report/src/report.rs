@@ -4,6 +4,7 @@
 
 use std::fmt::Write as _;
 
+use base::plugin::Plugin;
 use diagnosis::report::{Severity, Verdict as ClusterVerdict};
 use diagnosis::rules::grouped;
 use diagnosis::saved::{Conclusion, EtcdctlOutput, SavedState, conclude};
@@ -110,11 +111,11 @@ fn reconcile_with_cluster(log: &mut MemberLog, cluster: &Conclusion) {
                 member.name, member.detail
             ),
             command: match log.diagnosis.window.stats.platform {
-                Some(Platform::Talos) => "talosctl --nodes NODE logs etcd",
-                Some(Platform::Workload) => "kubectl logs POD",
-                _ => "kubectl etcd-health --ssh USER@NODE",
-            }
-            .to_owned(),
+                Some(Platform::Talos) => "talosctl --nodes NODE logs etcd".to_owned(),
+                Some(Platform::Workload) => "kubectl logs POD".to_owned(),
+                _ => Plugin::Health.line("--ssh USER@NODE"),
+            },
+            is_recovery: false,
         });
     }
 }

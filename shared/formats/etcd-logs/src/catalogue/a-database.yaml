@@ -16,9 +16,10 @@ signatures:
       causes are disk or memory errors, a power loss, or a known bbolt bug. Keep the old data
       directory for analysis. Running `bbolt surgery` on a copy of the file is the last resort.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "etcd#10722"
       - "etcd#18642"
@@ -45,9 +46,10 @@ signatures:
       A page number in the tree is higher than the highest allocated page. The page that
       contains it is damaged, or the file was truncated or only partly restored.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "bbolt tx.go"
       - "bbolt tx_check.go"
@@ -67,9 +69,10 @@ signatures:
       A page that the tree needs is neither branch nor leaf: it was zeroed or overwritten, as
       happens when a write is lost or torn by a power failure.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "bbolt tx_check.go"
     texts:
@@ -88,9 +91,10 @@ signatures:
       Newer bbolt versions compare the number in a page header with the page's position in the file.
       They differ, so this page was overwritten with zeros or with another page.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "bbolt#358"
       - "bbolt#581"
@@ -118,8 +122,10 @@ signatures:
       line: it only shows when a write touches the page.
     remedy: >-
       Compare the members with `etcdctl endpoint hashkv --cluster`. Replace this member while the
-      others have quorum. If there is no quorum, use `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "etcd#10010"
       - "etcd#17084"
@@ -141,9 +147,10 @@ signatures:
       files with a stored freelist: old files, or files written by other bbolt programs. Running
       `bbolt surgery freelist abandon` on a copy may repair it.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "bbolt freelist.go"
       - "bbolt cmd/bbolt"
@@ -164,9 +171,10 @@ signatures:
       that it has another file format. `file size too small` means that it was truncated, for
       example by a full disk or an interrupted copy.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "etcd mvcc/backend/backend.go"
       - "bbolt errors.go"
@@ -206,9 +214,10 @@ signatures:
       bbolt keeps two copies of its root record. Both failed their checksum, either when the file
       was opened or while it was in use.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "bbolt db.go"
     texts:
@@ -228,9 +237,10 @@ signatures:
     meaning: >-
       bbolt found an invalid page while reading the tree. The file is corrupt.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "bbolt bucket.go"
       - "bbolt cursor.go"
@@ -258,9 +268,10 @@ signatures:
       etcd found a record in member/snap/db that it cannot decode, or one that is missing or out of
       order. The pages of the file can be intact.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use `kubectl
-      etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "etcd#10010"
       - "etcd mvcc/key_index.go"
@@ -320,9 +331,10 @@ signatures:
       memory can also cause it.
     remedy: >-
       Check the data directory. If the database is damaged or every start panics, replace this
-      member while the others have quorum. If there is no quorum, use `kubectl etcd-replace
-      recover` instead.
-    command: "kubectl etcd-health db DIR"
+      member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: { health: "db DIR" }
     references:
       - "bbolt#229"
       - "etcd#9704"
@@ -341,7 +353,7 @@ signatures:
     remedy: >-
       Check `dmesg` for I/O errors, and replace the disk if there are any. Then replace this
       member.
-    command: "kubectl etcd-replace node {member}"
+    command: replace-member
     references:
       - "Go runtime"
     texts:
@@ -476,8 +488,9 @@ signatures:
       process holds the file, or the disk is so slow that opening takes that long. Port 2379 does
       not respond during the wait.
     remedy: >-
-      On the node, run `fuser -v DATA_DIR/member/snap/db` with the node's path, which can differ from
-      a container's. Stop any process that it lists besides this etcd.
+      On the node, run `fuser -v DATA_DIR/member/snap/db` with the node's path, which can differ
+      from a container's. Stop any process that it lists besides this etcd.
+    details: >-
       A backup manifest in the static pod directory can start a second etcd. If there is no other
       process, the database is large or the node is slow. Check again after the start, which can
       still find damage.
@@ -531,7 +544,7 @@ signatures:
       `snapshot status` or `snapshot restore` found that the file is damaged or lacks the hash that
       `snapshot save` appends. A file without the hash is a plain copy of member/snap/db.
     remedy: >-
-      If the file is compressed or is a zip archive, unpack it first. Otherwise use another
+      If the file is compressed or is a zip archive, unpack it first; otherwise use another
       snapshot, or take a new one from a healthy member. Use --skip-hash-check only for a trusted
       copy of member/snap/db.
     references:

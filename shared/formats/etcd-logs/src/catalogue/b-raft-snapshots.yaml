@@ -65,9 +65,10 @@ signatures:
       There is no readable .snap file. This is normal on a new member. If a write-ahead log
       exists, the snapshots were lost.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "etcd etcdserver/api/snap/snapshotter.go"
     texts:
@@ -85,9 +86,10 @@ signatures:
       The newest raft snapshot needs INDEX.snap.db, which is not on disk: etcd was killed or lost
       power between writing the two, or the directory was only partly restored.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "etcd#11949"
       - "etcd#12492"
@@ -116,9 +118,10 @@ signatures:
       etcd panicked while loading a raft snapshot, at startup or after the leader sent one. The
       error gives the cause, often a missing .snap.db.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     explained_by: [snap-db-missing, snap-corrupt, disk-full, disk-ro, perm]
     references:
       - "etcd#11949"
@@ -212,7 +215,7 @@ signatures:
       file was restored, or writes were lost.
     remedy: >-
       Replace this member. Never copy only the db file into an existing data directory.
-    command: "kubectl etcd-replace node {member}"
+    command: replace-member
     references:
       - "etcd etcdserver/bootstrap.go"
     texts:
@@ -231,10 +234,11 @@ signatures:
       There is a write-ahead log but no member/snap/db: part of the data directory was deleted or
       not restored.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead. Do not copy in a db file from another member or
-      backup.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum. Do not copy in a db file from another
+      member or backup.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "etcd etcdserver/bootstrap.go"
     texts:

@@ -14,9 +14,10 @@ signatures:
       this record is in the middle of the log. Causes include disk errors and two processes
       writing to the same files. Restoring a snapshot loses all later writes.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "etcd wal/wal.go"
       - "etcd wal/walpb/record.go"
@@ -43,9 +44,10 @@ signatures:
       etcd could not read the WAL at startup. Its automatic repair only removes an incomplete
       last record.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     explained_by: [wal-crc, wal-maxentry, wal-slice, wal-snap, disk-ro, disk-full, perm]
     references:
       - "etcd etcdserver/storage.go"
@@ -86,9 +88,9 @@ signatures:
       has the same effect once old segments have been rotated out, because without a snapshot etcd
       needs the entire log.
     remedy: >-
-      Check that the data volume is mounted and readable. If member/snap was moved, move it
-      back. Otherwise replace this member.
-    command: "kubectl etcd-replace node {member}"
+      Check that the data volume is mounted and readable, and move member/snap back if it was
+      moved. If neither is the cause, replace this member.
+    command: replace-member
     explained_by: [perm, disk-ro]
     references:
       - "etcd etcdserver/storage.go"
@@ -119,8 +121,8 @@ signatures:
       Only one process can use a data directory. Another etcd is running on this one, or the
       previous process has not exited yet. This does not damage the data.
     remedy: >-
-      Find the process that has the files in member/wal open, for example with `fuser -v`. Stop it
-      unless it is the running etcd member. Do not delete the files.
+      Find the process that has the files in member/wal open, for example with `fuser -v`, and
+      stop it unless it is the running etcd member. Do not delete the files.
     references:
       - "etcd client/pkg/fileutil/lock.go"
     texts:
@@ -139,7 +141,7 @@ signatures:
       backups were mixed.
     remedy: >-
       Replace the member. Never combine snap/ and wal/ from different backups.
-    command: "kubectl etcd-replace node {member}"
+    command: replace-member
     references:
       - "etcd wal/wal.go"
     texts:
@@ -159,9 +161,10 @@ signatures:
     meaning: >-
       Entries are missing inside the WAL: it is damaged or partly from another run.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "etcd wal/wal.go"
     texts:
@@ -179,10 +182,12 @@ signatures:
       The length of a record points past the end of the segment: the WAL is torn or damaged,
       as seen after a full disk.
     remedy: >-
-      Check free disk space. On etcd 3.5.5 and 3.5.6, upgrade to 3.5.7 or later, which repairs an
-      incomplete last record at startup. Otherwise replace this member while the others have
-      quorum. If there is no quorum, use `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Check free disk space, then replace this member while the others have quorum. On etcd 3.5.5
+      and 3.5.6, upgrade to 3.5.7 or later instead, which repairs an incomplete last record at
+      startup.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "k0sproject/k0s#2553"
       - "etcd#14025"
@@ -263,9 +268,8 @@ signatures:
       etcd keeps working with its open files after their directory is gone. It exits when it next
       lists that directory or creates a file in it.
     remedy: >-
-      Stop etcd so that it does not start with an empty directory. If the data was moved or its
-      volume unmounted, put it back. If it is lost, replace this member while the others have
-      quorum.
+      Stop etcd so that it does not start with an empty directory. Put the data back if it was
+      moved or its volume unmounted, or else replace this member while the others have quorum.
     references:
       - "etcd etcdserver/server.go"
     texts:

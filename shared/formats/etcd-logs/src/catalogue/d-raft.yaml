@@ -17,7 +17,7 @@ signatures:
     remedy: >-
       Replace this member so that it joins with a new ID. Never start an empty data directory
       under the old ID.
-    command: "kubectl etcd-replace node {member}"
+    command: replace-member
     references:
       - "etcd#8935"
       - "etcd#10817"
@@ -40,9 +40,10 @@ signatures:
     meaning: >-
       The hard state in the WAL names a commit index that the log does not contain.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "etcd#3591"
       - "raft raft.go"
@@ -70,7 +71,7 @@ signatures:
     remedy: >-
       Find out which members the API server uses and which have the higher revision. Stop the
       other members and replace them one at a time.
-    command: "kubectl etcd-replace node {member}"
+    command: replace-member
     references:
       - "etcd docs: op-guide/recovery"
       - "raft log.go"
@@ -89,9 +90,10 @@ signatures:
       etcd 3.7 starts from the latest snapshot record in the WAL, and that record does not list
       the voting members.
     remedy: >-
-      Replace this member while the others have quorum. If there is no quorum, use
-      `kubectl etcd-replace recover` instead.
-    command: "kubectl etcd-replace node {member}"
+      Replace this member while the others have quorum.
+    without_quorum: >-
+      If there is no quorum, use `kubectl etcd-replace recover` instead.
+    command: replace-member
     references:
       - "etcd etcdserver/server.go"
     texts:

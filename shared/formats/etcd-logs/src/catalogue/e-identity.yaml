@@ -19,7 +19,7 @@ signatures:
     remedy: >-
       Find the cluster ID that the majority and the API server use, then replace the member that
       has the other ID.
-    command: "kubectl etcd-replace node {member}"
+    command: replace-member
     over_when: [ready]
     references:
       - "etcd#3710"
@@ -159,11 +159,12 @@ signatures:
       Add it again as a new member with an empty data directory. If --force-new-cluster removed
       this member, its old data can hold acknowledged writes that the cluster lacks.
     rancher_remedy: >-
-      Add it again as a new member with an empty data directory. RKE2 and k3s do this on
-      restart, but only if `server:` names another server. Without it, they create a new, empty
-      cluster. If --cluster-reset removed this member, its old data can hold acknowledged writes
-      that the cluster lacks.
-    command: "kubectl etcd-replace node {member}"
+      Add it again as a new member with an empty data directory, but only with `server:` naming
+      another server, or it creates an empty cluster. If --cluster-reset removed this member, its
+      old data can hold acknowledged writes that the cluster lacks.
+    rancher_details: >-
+      With that setting, RKE2 and k3s add the member again on restart.
+    command: replace-member
     references:
       - "etcd#9613"
       - "etcd etcdserver/server.go"
@@ -193,7 +194,7 @@ signatures:
     remedy: >-
       Check that the data volume is mounted. If the data is lost, replace this member while the
       others have quorum.
-    command: "kubectl etcd-replace node {member}"
+    command: replace-member
     references:
       - "etcd etcdserver/bootstrap.go"
     texts:
@@ -216,7 +217,7 @@ signatures:
     remedy: >-
       Run `etcdctl member add` first, and use the --initial-cluster value that it prints. Add
       one member at a time.
-    command: "kubectl etcd-replace node {member}"
+    command: replace-member
     references:
       - "etcd#13757"
       - "etcd membership/cluster.go"
@@ -262,10 +263,11 @@ signatures:
       At startup, k3s and RKE2 look for their own name and peer URL in the member list. They
       keep retrying if the node address has changed.
     remedy: >-
-      Give the node its previous address, or set `node-ip` to it. To keep the new address,
-      delete the node and join it again while the other servers have quorum. Use `k3s server
-      --cluster-reset` (or `rke2`) only if this is the only server.
-      We have not run this command on k3s or RKE2.
+      Give the node its previous address, or set `node-ip` to it. To keep the new address, delete
+      the node and join it again while the other servers have quorum.
+    details: >-
+      Use `k3s server --cluster-reset` (or `rke2`) only if this is the only server. We have not
+      run this command on k3s or RKE2.
     over_when: [datastore]
     references:
       - "k3s pkg/etcd/etcd.go"
@@ -443,7 +445,7 @@ signatures:
     remedy: >-
       If the data was restored, restore the snapshot again into a new directory with the same
       name and peer URLs that this member starts with.
-    command: "etcdutl snapshot restore FILE --data-dir NEW_DIR --name {member} --initial-cluster LIST --initial-advertise-peer-urls URL"
+    command: { shell: "etcdutl snapshot restore FILE --data-dir NEW_DIR --name {member} --initial-cluster LIST --initial-advertise-peer-urls URL" }
     references:
       - "etcd membership/cluster.go"
     texts:

@@ -46,9 +46,9 @@ signatures:
       seconds, so one failed member prevents adding any member, even a learner. From 3.5.30, 3.6.11
       and 3.7.0 a quorum is enough.
     remedy: >-
-      Start the members that are down, or remove those that are permanently lost. If the joining
-      node was reinstalled or renamed, check whether its old member is still listed at the same
-      address. Wait five seconds and try again.
+      Start the members that are down, or remove those that are permanently lost, and try again
+      after five seconds. If the joining node was reinstalled or renamed, check whether its old
+      member is still listed at the same address.
     over_when: [ready]
     references:
       - "etcd#6106"
@@ -127,8 +127,8 @@ signatures:
       A member with this peer URL is listed: the old entry was not removed, or an earlier
       addition succeeded after its client had given up.
     remedy: >-
-      Check `etcdctl member list`. If the entry with this URL is unstarted, start that member.
-      If it is stale, remove it.
+      Check `etcdctl member list` for the entry with this URL. Start that member if it is
+      unstarted, or remove the entry if it is stale.
     over_when: [ready]
     references:
       - "kubernetes/kubeadm#2095"
@@ -216,9 +216,10 @@ signatures:
       it, the request was invalid and nothing changed. If only some do, their lists differ, for
       example because etcd 3.5 did not store the promotion of a learner.
     remedy: >-
-      Compare `etcdctl member list` on every member, including who is a learner. If the lists
-      agree, only the request failed. If one differs, replace that member while the others have
-      quorum.
+      Compare `etcdctl member list` on every member, including who is a learner. If one list
+      differs, replace that member while the others have quorum.
+    details: >-
+      If the lists agree, only the request failed.
     cause: "this member rejected a membership change: {reason}"
     references:
       - "etcd#20793"

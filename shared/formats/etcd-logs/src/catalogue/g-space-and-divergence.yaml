@@ -14,15 +14,22 @@ signatures:
       8 GiB). While the NOSPACE alarm is active, the cluster accepts only reads and deletes.
       Defragment the leader last, and find out which keys are growing.
     remedy: >-
-      `kubectl etcd-replace defrag` frees the space and disarms the alarm. With etcdctl, run
-      `etcdctl compact REVISION`, then `etcdctl defrag` on one member at a time, then
-      `etcdctl alarm disarm`. Do not disarm while a CORRUPT alarm is active.
+      `kubectl etcd-replace defrag` frees the space and disarms the alarm. Do not disarm while a
+      CORRUPT alarm is active.
+    details: >-
+      With etcdctl, run `etcdctl compact REVISION`, then `etcdctl defrag` on one member at a time,
+      then `etcdctl alarm disarm`.
     rancher_remedy: >-
-      Run `kubectl etcd-replace defrag`. If that frees too little or etcd does not start, add
-      `quota-backend-bytes=8589934592` (or more than the current size) to `etcd-arg` in
-      /etc/rancher/k3s/config.yaml or /etc/rancher/rke2/config.yaml. Restart one server at a
-      time: it defragments etcd and clears the alarm at startup.
-    command: "kubectl etcd-replace defrag"
+      Run `kubectl etcd-replace defrag`. If that frees too little or etcd does not start, raise
+      the quota in /etc/rancher/k3s/config.yaml or /etc/rancher/rke2/config.yaml, and restart one
+      server at a time.
+    rancher_details: >-
+      To raise it, add `quota-backend-bytes=8589934592` (or more than the current size) to
+      `etcd-arg`. A server defragments etcd and clears the alarm at startup.
+    workload_remedy: >-
+      With etcdctl, run `etcdctl compact REVISION`, then `etcdctl defrag` on one member at a time,
+      then `etcdctl alarm disarm`. Do not disarm while a CORRUPT alarm is active.
+    command: { replace: "defrag" }
     over_when: [disarm, defragmented, datastore]
     references:
       - "etcd docs: op-guide/maintenance"
@@ -63,8 +70,8 @@ signatures:
       The alarm NOSPACE or CORRUPT was raised for a member. It stays active until it is disarmed,
       even after that member is removed.
     remedy: >-
-      Run `etcdctl alarm list`. For NOSPACE, compact and defragment before you disarm it. Disarm
-      CORRUPT only when all members have the same hash.
+      Run `etcdctl alarm list`. Disarm NOSPACE only after you compact and defragment, and CORRUPT
+      only when all members have the same hash.
     echo: true
     over_when: [disarm, datastore]
     references:
@@ -117,9 +124,9 @@ signatures:
       Two members have different key-value hashes at the same revision. A bug in etcd 3.5.0 to
       3.5.2 can cause this, so upgrade from those releases.
     remedy: >-
-      Replace the members whose hash differs from the majority. If there is no majority, stop
+      Replace the members whose hash differs from the majority. If no hash has a majority, stop
       all writes, keep every data directory and restore a snapshot.
-    command: "kubectl etcd-replace node {member}"
+    command: replace-member
     over_when: [disarm, consistent]
     references:
       - "etcd#13766"
@@ -195,8 +202,9 @@ signatures:
     meaning: >-
       The file system became read-only, reports I/O errors or needs a repair.
     remedy: >-
-      Check `dmesg` and `smartctl -a DEVICE`, then repair or replace the disk and mount it writable.
-      We have not run these commands.
+      Check `dmesg` for I/O errors, then repair or replace the disk and mount it writable.
+    details: >-
+      `smartctl -a DEVICE` shows the health of the disk. We have not run these commands.
     references:
       - "errno EROFS"
       - "errno EIO"

@@ -41,8 +41,10 @@ signatures:
       The trace of a slow request shows that it spent most of its time reading a range of keys,
       and not waiting for other members. A lack of CPU makes such reads slower.
     remedy: >-
-      Make the client use a watch, or read less at a time. On Kubernetes, the API server's audit
-      log shows who makes these LIST requests. If the range is small, check the member's CPU.
+      Make the client use a watch, or read less at a time. If the range is small, check the
+      member's CPU.
+    details: >-
+      On Kubernetes, the API server's audit log shows who makes these LIST requests.
     at_least: 5
     references:
       - "etcd pkg/traceutil/trace.go"
@@ -578,8 +580,9 @@ signatures:
       itself after a stop timeout, or a user.
     remedy: >-
       Check the kernel log for an OOM kill at that time, then start the unit again.
+    details: >-
       We have not run this command.
-    command: "journalctl -k --grep oom"
+    command: { shell: "journalctl -k --grep oom" }
     explained_by: [oom]
     references:
       - "systemd.service(5)"

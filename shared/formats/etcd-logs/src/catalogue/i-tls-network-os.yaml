@@ -58,11 +58,14 @@ signatures:
       A certificate has expired or is not valid yet, or the clock of the host is wrong.
     remedy: >-
       Check the clock, then renew the certificates before you restart anything. The data is not
-      affected. `kubectl etcd-health --ssh USER@HOST` prints the commands for your distribution.
+      affected.
+    details: >-
+      `kubectl etcd-health --ssh USER@HOST` prints the commands for your distribution.
     rancher_remedy: >-
-      Check the clock. Then stop the server, run `k3s certificate rotate` or
-      `rke2 certificate rotate`, and start it again.
-      We have not run these commands.
+      Check the clock. Then stop the server, rotate its certificates, and start it again.
+    rancher_details: >-
+      To rotate them, run `k3s certificate rotate` or `rke2 certificate rotate`. We have not run
+      these commands.
     repeats_seconds: 30
     over_when: [ready, peer]
     references:
@@ -109,9 +112,9 @@ signatures:
       The address or name used is not among the SANs of the certificate; etcd also checks the
       remote address of a peer itself.
     remedy: >-
-      Reissue the certificate with this address in its SANs. Check for NAT or a changed node
-      address. If a peer port rejected the address of your workstation, change nothing: a health
-      check connected from there to read the certificate.
+      Reissue the certificate with this address in its SANs, after you check for NAT or a changed
+      node address. If a peer port rejected the address of your workstation, change nothing: a
+      health check connected from there to read the certificate.
     repeats_seconds: 30
     over_when: [ready, peer]
     references:
@@ -420,8 +423,8 @@ signatures:
       HTTP_PROXY or HTTPS_PROXY is set for the process, and NO_PROXY does not include the etcd
       members, so their connections go to the proxy.
     remedy: >-
-      Add every member's address to NO_PROXY in the environment of etcd, k3s or RKE2, then
-      restart one member at a time.
+      Add every member's address to NO_PROXY in the environment of the service that runs etcd,
+      then restart one member at a time.
     repeats_seconds: 30
     over_when: [ready, peer]
     references:
@@ -486,13 +489,16 @@ signatures:
       A listen URL has an address that this host does not have (it changed, or a virtual
       address is elsewhere), or a name.
     remedy: >-
-      If the member has data, the node's address has probably changed: restore the old address. To
-      keep a new one, put it in the listen URLs, the advertised URLs and the certificates, and run
-      `etcdctl member update`. On a new member, set --listen-client-urls and --listen-peer-urls to
-      IP addresses of this host.
+      If the member has data, the node's address has probably changed: restore the old address. On
+      a new member, set --listen-client-urls and --listen-peer-urls to IP addresses of this host.
+    details: >-
+      To keep a new address on a member with data, put it in the listen URLs, the advertised URLs
+      and the certificates, and run `etcdctl member update`.
     rancher_remedy: >-
       If the node's address has changed, restore it. Otherwise set `node-ip` to an address of this
-      host. To keep a new address, delete the node and join it again while the other servers have
+      host.
+    rancher_details: >-
+      To keep a new address, delete the node and join it again while the other servers have
       quorum.
     references:
       - "etcd embed/config.go"
@@ -515,9 +521,10 @@ signatures:
       The owner, mode or SELinux label of the data directory denies access, for example after
       the data was moved as root.
     remedy: >-
-      Make the user that runs etcd the owner of the data directory, with mode 0700. With
-      SELinux, also run `restorecon -R` on it.
-      We have not run `restorecon`.
+      Make the user that runs etcd the owner of the data directory, with mode 0700. With SELinux,
+      also restore its labels.
+    details: >-
+      `restorecon -R` does that. We have not run `restorecon`.
     references:
       - "etcd etcdserver/bootstrap.go"
     texts:
@@ -594,6 +601,8 @@ signatures:
     remedy: >-
       Move backups out of the data directory. To remove `member.before-TIME` directories, run
       `kubectl etcd-replace cleanup`.
+    workload_remedy: >-
+      Move backups out of the data directory.
     persists: true
     references:
       - "etcd etcdmain/etcd.go"

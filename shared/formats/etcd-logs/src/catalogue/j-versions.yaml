@@ -13,9 +13,10 @@ signatures:
     meaning: >-
       The binary is older than the version that the cluster has agreed on.
     remedy: >-
-      Run the same minor version as the cluster. To go back from 3.6 or later, run `etcdctl
-      downgrade enable VERSION` first.
-      We have not run this command.
+      Run the same minor version as the cluster.
+    details: >-
+      To go back from 3.6 or later, run `etcdctl downgrade enable VERSION` first. We have not run
+      this command.
     references:
       - "etcd docs: downgrades"
       - "etcd membership/cluster.go"
@@ -137,7 +138,7 @@ signatures:
     remedy: >-
       Roll this member back to 3.5, delete the v2 keys, and lower --snapshot-count until etcd
       writes a raft snapshot. Then upgrade again.
-    command: "kubectl etcd-health db DATA_DIR --upgrade-to 3.6"
+    command: { health: "db DATA_DIR --upgrade-to 3.6" }
     references:
       - "etcd CHANGELOG 3.5.32, 3.6.13"
       - "etcd storage/util.go"
@@ -242,7 +243,7 @@ signatures:
       member that is only in the database reappears after the upgrade and can cost the cluster its
       quorum.
     remedy: >-
-      Do not upgrade to 3.6 yet. First update every member to 3.5.26 or later, which removes such
+      Do not upgrade to 3.6 yet: first update every member to 3.5.26 or later, which removes such
       entries. On 3.6, remove the member once you have checked that it no longer exists.
     persists: true
     references:
@@ -270,9 +271,10 @@ signatures:
       The database was written for another etcd version. The file was restored, or an upgrade or
       downgrade is incomplete.
     remedy: >-
-      Run the etcd version that wrote the data, or run `etcdutl migrate --data-dir COPY
-      --target-version VERSION` on a copy.
-      We have not run this command.
+      Run the etcd version that wrote the data.
+    details: >-
+      You can also run `etcdutl migrate --data-dir COPY --target-version VERSION` on a copy. We
+      have not run this command.
     references:
       - "etcd storage/schema/schema.go"
       - "etcd etcdserver/bootstrap.go"

@@ -91,10 +91,11 @@ signatures:
       k3s and RKE2 read their certificates from the local etcd before they start anything else. An
       etcd process that is left from the previous start can hold the port without answering.
     remedy: >-
-      Read etcd's own log on this node, and look for a leftover process with `pgrep -a etcd`. If
-      there is one and the other servers have quorum without it, run `rke2-killall.sh` or
-      `k3s-killall.sh`, which stops every container on this node, and start the server again.
-      We have not run this command.
+      Read etcd's own log on this node, and look for a leftover process with `pgrep -a etcd`.
+    details: >-
+      If there is one and the other servers have quorum without it, run `rke2-killall.sh` or
+      `k3s-killall.sh`, which stops every container on this node, and start the server again. We
+      have not run this command.
     over_when: [datastore]
     references:
       - "rancher/rke2#11056"
@@ -135,8 +136,10 @@ signatures:
       `kubeadm init`, `kubeadm join` and `snapshot restore` refuse a directory that has files in
       it, because they can be a member's data.
     remedy: >-
-      Restore a snapshot into a new directory. For kubeadm, find out whether the directory belongs
-      to a member that is still needed. If it does not, move it aside instead of deleting it.
+      Restore a snapshot into a new directory. To reuse this one, check that no member still needs
+      it, and move it aside instead of deleting it.
+    details: >-
+      The same applies before kubeadm creates a member there.
     references:
       - "etcd etcdutl/snapshot/v3_snapshot.go"
       - "kubernetes cmd/kubeadm/app/preflight/checks.go"
@@ -162,7 +165,7 @@ signatures:
     remedy: >-
       If that member's node was reset or is gone, remove the member and join again. Otherwise read
       the etcd log on that node.
-    command: "kubectl etcd-replace remove {address}"
+    command: { replace: "remove {address}" }
     references:
       - "kubernetes/kubeadm#1432"
       - "kubernetes cmd/kubeadm/app/util/etcd/etcd.go"
@@ -182,9 +185,9 @@ signatures:
       kubeadm added a member and wrote its static pod, but the member did not start or cannot
       reach the others. Its entry stays in the member list.
     remedy: >-
-      Read the etcd log on the joining node. If there is none, read the kubelet's log there.
-      Remove the new member before you join again.
-    command: "kubectl etcd-replace remove NAME"
+      Read the etcd log on the joining node, or the kubelet's log if there is none. Remove the new
+      member before you join again.
+    command: { replace: "remove NAME" }
     explained_by: [learner-notready]
     references:
       - "kubernetes/kubeadm#1353"
@@ -228,8 +231,8 @@ signatures:
       kubeadm replaced the static pod, but the new one did not appear or did not become healthy in
       time. kubeadm then tries to roll the member back.
     remedy: >-
-      Check the cluster before you try again. Read the log of the new etcd container. If there is
-      none, read the kubelet's log.
+      Check the cluster before you try again. Read the log of the new etcd container, or the
+      kubelet's log if there is none.
     echo: true
     references:
       - "kubernetes/kubeadm#2927"
@@ -298,7 +301,7 @@ signatures:
       say which.
     remedy: >-
       Diagnose the log of the container that the kubelet stopped.
-    command: "kubectl -n kube-system logs --previous etcd-NODE | kubectl etcd-health logs -"
+    command: { shell: "kubectl -n kube-system logs --previous etcd-NODE | kubectl etcd-health logs -" }
     echo: true
     references:
       - "Kubernetes docs: configure liveness, readiness and startup probes"
@@ -321,7 +324,7 @@ signatures:
       not say why.
     remedy: >-
       Diagnose the log of the container that exited.
-    command: "kubectl -n kube-system logs --previous etcd-NODE | kubectl etcd-health logs -"
+    command: { shell: "kubectl -n kube-system logs --previous etcd-NODE | kubectl etcd-health logs -" }
     echo: true
     references:
       - "Kubernetes docs: pod lifecycle"
@@ -364,8 +367,10 @@ signatures:
       A control plane node waits until it is bootstrapped or an existing member adds it.
     remedy: >-
       If the cluster has members, check that they have a quorum and that this node can reach them
-      on ports 2379 and 2380. Run `talosctl bootstrap` only for a new cluster, and only on one
-      node. We have not run this command.
+      on ports 2379 and 2380.
+    details: >-
+      Run `talosctl bootstrap` only for a new cluster, and only on one node. We have not run this
+      command.
     echo: true
     explained_by: [learner-notready, learner-toomany, unhealthy-cluster, peerurl-exists, not-enough-started]
     references:
@@ -390,8 +395,10 @@ signatures:
       takes only a moment in a normal start.
     remedy: >-
       Check that the node has an address in `cluster.etcd.advertisedSubnets` of its machine
-      configuration. We have not run this command.
-    command: "talosctl --nodes NODE get addresses"
+      configuration.
+    details: >-
+      We have not run this command.
+    command: { shell: "talosctl --nodes NODE get addresses" }
     echo: true
     over_when: [ready, configured]
     references:
@@ -431,8 +438,8 @@ signatures:
       A client gave up waiting. The etcd client retries until its deadline, so the same error
       hides a member that is down, a lost quorum, a slow disk and a rejected certificate.
     remedy: >-
-      The member that was asked is down, has no leader, is too slow, or rejects the client's
-      certificate or URL scheme. Its own log shows which.
+      Read the log of the member that was asked. That member is down, has no leader, is too slow,
+      or rejects the client's certificate or URL scheme.
     echo: true
     repeats_seconds: 30
     over_when: [ready, peer, leader]

@@ -14,10 +14,12 @@ signatures:
       The member lost its leader or asked for votes, and the log shows no leader after that. Either
       the cluster has lost its quorum, or this member is cut off from the others.
     remedy: >-
-      Check the other members. If they have no leader either, the quorum is lost: start the members
-      that are down if they still have their data, or restore the connections between them. If a majority cannot be brought
-      back, `kubectl etcd-replace recover` restores the cluster from the remaining data.
-    command: "kubectl etcd-replace recover --dry-run"
+      Check the other members. If they have no leader either, start the members that are down if
+      they still have their data, or restore the connections between them.
+    without_quorum: >-
+      If a majority cannot be brought back, the quorum is lost, and `kubectl etcd-replace recover`
+      restores the cluster from the remaining data.
+    command: { replace: "recover --dry-run" }
     repeats_seconds: 30
     over_when: [ready, leader]
     references:

@@ -78,6 +78,7 @@ impl Catalogue {
             let mut group: Group = from_yaml(text).map_err(|reason| invalid_file(file, reason))?;
             for signature in &mut group.signatures {
                 signature.group = group.letter;
+                signature.command = signature.action.as_ref().map(|it| it.line(None, None));
             }
             groups.push((*file, group));
         }

@@ -12,6 +12,7 @@ pub use events::Platform;
 pub(crate) use events::{Event, EventKind};
 pub(crate) use load::Candidate;
 pub use load::{Catalogue, CatalogueError, catalogue};
+pub(crate) use signature::RemedyCommand;
 pub use signature::{
     Group, MessagePattern, Origin, ResolvingEvent, Severity, Signature, TextKind, Writers,
 };

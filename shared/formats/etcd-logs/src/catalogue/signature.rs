@@ -2,6 +2,7 @@
 
 //! The schema of the catalogue's YAML files, which describe each known problem as a [`Signature`].
 
+use base::plugin::Plugin;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::VersionRange;
@@ -142,6 +143,34 @@ pub struct MessagePattern {
     pub steps: Vec<String>,
 }
 
+/// The command for a remedy. `{member}` is the member's name, and `{address}` the captured address.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum RemedyCommand {
+    ReplaceMember,
+    Replace(String),
+    Health(String),
+    Shell(String),
+}
+
+impl RemedyCommand {
+    /// A missing or shell-unsafe value becomes a placeholder.
+    pub(crate) fn line(&self, member: Option<&String>, address: Option<&String>) -> String {
+        let is_safe_byte = |b: u8| b.is_ascii_alphanumeric() || b"-._".contains(&b);
+        let is_safe =
+            |it: &&String| !it.is_empty() && !it.starts_with('-') && it.bytes().all(is_safe_byte);
+        let member = member.filter(is_safe).map_or("NAME", String::as_str);
+        let address = address.filter(is_safe).map_or("ADDRESS", String::as_str);
+        let fill = |it: &str| it.replace("{member}", member).replace("{address}", address);
+        match self {
+            Self::ReplaceMember => Plugin::Replace.line(&format!("node {member}")),
+            Self::Replace(arguments) => Plugin::Replace.line(&fill(arguments)),
+            Self::Health(arguments) => Plugin::Health.line(&fill(arguments)),
+            Self::Shell(line) => fill(line),
+        }
+    }
+}
+
 /// A known problem, with the messages that identify it and its remedy.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -159,10 +188,21 @@ pub struct Signature {
     /// A title with captured values in braces. It is used if all of them were captured.
     pub cause: Option<String>,
     pub meaning: String,
+    /// One action in at most two sentences, because it also serves as a step of a repair plan.
     pub remedy: String,
+    /// Alternatives and untested commands, which only `logs` and `explain` print.
+    pub details: Option<String>,
+    /// The advice to recover the cluster if it has lost its quorum.
+    pub without_quorum: Option<String>,
     /// What to do instead on k3s and RKE2, which do not include etcdctl.
     pub rancher_remedy: Option<String>,
-    /// The command for the remedy. `{member}` is the member's name, and `{address}` the captured address.
+    pub rancher_details: Option<String>,
+    /// What to do instead in a StatefulSet or under an operator, which the plugin cannot change.
+    pub workload_remedy: Option<String>,
+    #[serde(rename = "command")]
+    pub(crate) action: Option<RemedyCommand>,
+    /// The command line of `action`, with placeholders. It is set when the catalogue is loaded.
+    #[serde(skip)]
     pub command: Option<String>,
     /// The problem is usually a symptom of another one, often on another member.
     #[serde(default)]
@@ -189,15 +229,9 @@ pub struct Signature {
 }
 
 impl Signature {
-    /// Returns the command with placeholders for the values from the log.
-    pub(crate) fn example_command(&self) -> Option<String> {
-        let command = self.command.as_ref()?.replace("{member}", "NAME");
-        Some(command.replace("{address}", "ADDRESS"))
-    }
-
     /// Whether a replacement of the member fixes the problem.
     pub fn needs_new_data(&self) -> bool {
-        self.command.as_deref() == Some("kubectl etcd-replace node {member}")
+        self.action == Some(RemedyCommand::ReplaceMember)
     }
 
     /// Whether the signature concerns the database, a raft snapshot or the write-ahead log.

@@ -184,5 +184,5 @@ fn blame_clock(finding: &mut Finding) {
         clock. Renew the certificate only if this clock is right, and check the clock of the host \
         that issued it first."
         .to_owned();
-    finding.command = None;
+    (finding.further.details, finding.command) = (None, None);
 }

@@ -5,10 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use super::remedy::remedy;
-use super::types::Finding;
+use super::types::{Finding, FurtherAdvice};
 use crate::catalogue::{Severity, Signature};
-use crate::scan::{ExitReporter, Failure, Hit, Identity, Scan, UNLISTED_ERROR};
+use crate::scan::{ExitReporter, Failure, Hit, Scan, UNLISTED_ERROR};
 
 /// Builds a hit's finding. The member's identity supplies the template values that its lines lack.
 pub(super) fn signature_finding(signature: &Signature, hit: &Hit, scan: &Scan) -> Finding {
@@ -30,7 +29,7 @@ pub(super) fn signature_finding(signature: &Signature, hit: &Hit, scan: &Scan) -
     let template = signature.cause.as_deref();
     let cause = template.and_then(|template| fill_template(template, &values));
     let mut cause = cause.unwrap_or_else(|| signature.title.clone());
-    let (mut remedy, command) = remedy(signature, scan.stats.platform);
+    let (mut remedy, further, command) = signature.advice(scan.stats.platform);
     // etcd's request traces show whether slow requests were expensive or only waited for raft.
     let [waited, expensive] =
         ["request-waited", "expensive-read"].map(|id| unresolved_count(scan, id));
@@ -46,7 +45,8 @@ pub(super) fn signature_finding(signature: &Signature, hit: &Hit, scan: &Scan) -
         severity: signature.severity,
         cause,
         remedy,
-        command: command.map(|command| fill_command(command, identity, hit)),
+        further,
+        command: command.map(|it| it.line(identity.name.as_ref(), hit.captured.get("address"))),
         references: signature.references.clone(),
         count: hit.count,
         first: hit.first.clone(),
@@ -96,6 +96,7 @@ pub(super) fn unrecognized_exit_finding(failure: &Failure) -> Finding {
         severity: Severity::Fatal,
         cause: format!("{summary}: {message}"),
         remedy: remedy.to_owned(),
+        further: FurtherAdvice::default(),
         command: None,
         references: vec![reference.to_owned()],
         count: 1,
@@ -118,6 +119,7 @@ pub(super) fn unrecognized_error_finding(hit: &Hit) -> Finding {
             _ => format!("an unrecognized error keeps recurring: {}", hit.last.text),
         },
         remedy: "Check the cluster, and search etcd's issue tracker for the error.".to_owned(),
+        further: FurtherAdvice::default(),
         command: None,
         references: vec!["https://github.com/etcd-io/etcd/issues".to_owned()],
         count: hit.count,
@@ -140,17 +142,4 @@ fn fill_template(template: &str, values: &BTreeMap<String, String>) -> Option<St
     }
     out.push_str(rest);
     Some(out)
-}
-
-/// Inserts the member's name and the hit's address. A missing or shell-unsafe value becomes a placeholder.
-fn fill_command(command: &str, identity: &Identity, hit: &Hit) -> String {
-    let is_safe_byte = |b: u8| b.is_ascii_alphanumeric() || b"-._".contains(&b);
-    let is_shell_safe = |name: &&String| {
-        !name.is_empty() && !name.starts_with('-') && name.bytes().all(is_safe_byte)
-    };
-    let name = identity.name.as_ref().filter(is_shell_safe);
-    let address = hit.captured.get("address").filter(is_shell_safe);
-    command
-        .replace("{member}", name.map_or("NAME", String::as_str))
-        .replace("{address}", address.map_or("ADDRESS", String::as_str))
 }

@@ -16,5 +16,6 @@ mod types;
 
 pub use report::report_text;
 pub use types::{
-    DiagnosedWindow, ExitKind, ExitNote, Finding, LogDiagnosis, MemberState, Note, Verdict,
+    DiagnosedWindow, ExitKind, ExitNote, Finding, FurtherAdvice, LogDiagnosis, MemberState, Note,
+    Verdict,
 };

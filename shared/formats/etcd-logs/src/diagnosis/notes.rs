@@ -6,6 +6,7 @@
 //! or RKE2, `Workload` is a pod of a StatefulSet or an operator, and `None` is any ordinary node.
 
 use base::human::pluralize;
+use base::plugin::Plugin;
 
 use super::state::{is_mostly_unrecognized, shows_a_working_member, state};
 use super::types::{MemberState, Note, Verdict};
@@ -33,10 +34,11 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
     notes.into_iter().flatten().collect()
 }
 
-fn note(text: &str, command: &str) -> Note {
+fn note(text: &str, command: impl Into<String>) -> Note {
     Note {
         text: text.to_owned(),
-        command: command.to_owned(),
+        command: command.into(),
+        is_recovery: false,
     }
 }
 
@@ -123,8 +125,10 @@ fn salvage_note(scan: &Scan, cause: Option<&Signature>) -> Option<Note> {
     let is_corrupt = cause.group == DATABASE_GROUP && cause.origin == Origin::Data;
     let has_standard_remedies = scan.stats.platform.is_none();
     let text = "If no member has a usable database and there is no snapshot, rebuild the database from what is left:";
-    (is_corrupt && has_crashed(scan) && has_standard_remedies)
-        .then(|| note(text, "kubectl etcd-replace recover --salvage"))
+    (is_corrupt && has_crashed(scan) && has_standard_remedies).then(|| Note {
+        is_recovery: true,
+        ..note(text, Plugin::Replace.line("recover --salvage"))
+    })
 }
 
 /// Warns that the log cannot show whether an alarm is still active.
@@ -152,25 +156,25 @@ fn lacks_etcd_lines(scan: &Scan) -> bool {
 
 fn check_cluster_command(scan: &Scan) -> &'static str {
     match scan.stats.platform {
-        None | Some(Platform::Rancher) => "kubectl etcd-health",
+        None | Some(Platform::Rancher) => Plugin::Health.name(),
         Some(Platform::Talos) => "talosctl etcd status",
         Some(Platform::Workload) => "etcdctl endpoint status --cluster",
     }
 }
 
 /// How to get etcd's own log while the API server may be down.
-fn etcd_log_advice(platform: Option<Platform>) -> (&'static str, &'static str) {
-    const OVER_SSH: &str = "kubectl etcd-health --ssh USER@NODE";
+fn etcd_log_advice(platform: Option<Platform>) -> (&'static str, String) {
+    let over_ssh = Plugin::Health.line("--ssh USER@NODE");
     match platform {
         None => (
             "On a Kubernetes node, get etcd's log with `crictl ps -a --name etcd` and `crictl logs ID`, or from /var/log/pods/kube-system_etcd-*/etcd. This command also works without an API server:",
-            OVER_SSH,
+            over_ssh,
         ),
         Some(Platform::Rancher) => (
             "k3s writes etcd's log to its journal, and RKE2 to /var/log/pods/kube-system_etcd-*/etcd. This command also works without an API server:",
-            OVER_SSH,
+            over_ssh,
         ),
-        Some(Platform::Talos) => ("Get etcd's log:", "talosctl --nodes NODE logs etcd"),
-        Some(Platform::Workload) => ("Get etcd's log:", "kubectl logs POD"),
+        Some(Platform::Talos) => ("Get etcd's log:", "talosctl --nodes NODE logs etcd".into()),
+        Some(Platform::Workload) => ("Get etcd's log:", "kubectl logs POD".into()),
     }
 }

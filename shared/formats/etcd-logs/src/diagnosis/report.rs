@@ -5,6 +5,7 @@
 use std::fmt::Write as _;
 
 use base::human::pluralize;
+use base::plugin::Plugin;
 
 use super::types::{Finding, LogDiagnosis, MemberState, Verdict};
 use crate::catalogue::{NO_QUORUM, Platform};
@@ -37,7 +38,7 @@ pub fn report_text(diagnosis: &LogDiagnosis, source: &str) -> String {
         && !cause.id.starts_with("unlisted-")
         && diagnosis.window.stats.platform != Some(Platform::Workload)
     {
-        let command = format!("kubectl etcd-health explain {}", cause.id);
+        let command = Plugin::Health.line(&format!("explain {}", cause.id));
         let _ = writeln!(out, "\nFor details, run:\n    {command}");
     }
     out
@@ -117,7 +118,11 @@ fn write_finding(out: &mut String, finding: &Finding, crashed_function: Option<&
         }
         out.push('\n');
     }
-    let _ = writeln!(out, "\n{}", wrap(&finding.remedy, "  "));
+    let _ = writeln!(
+        out,
+        "\n{}",
+        wrap(&finding.further.after(&finding.remedy), "  ")
+    );
     if let Some(command) = &finding.command {
         let _ = writeln!(out, "    {command}");
     }

@@ -87,6 +87,8 @@ pub struct Finding {
     /// One clause that describes the problem, including the captured values.
     pub cause: String,
     pub remedy: String,
+    #[serde(flatten)]
+    pub further: FurtherAdvice,
     pub command: Option<String>,
     pub references: Vec<String>,
     /// The number of matching lines, from `first` to `last`.
@@ -99,12 +101,22 @@ pub struct Finding {
     pub peers: Vec<String>,
 }
 
+/// What `logs` and `explain` print after a remedy. A repair plan leaves it out.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct FurtherAdvice {
+    pub details: Option<String>,
+    pub without_quorum: Option<String>,
+}
+
 /// A question that the log cannot answer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Note {
     pub text: String,
     /// The command that helps to answer the question.
     pub command: String,
+    /// Whether the note applies only if the quorum is lost.
+    #[serde(default)]
+    pub is_recovery: bool,
 }
 
 /// The part of the log that was judged.

@@ -4,7 +4,7 @@
 
 use std::fmt::Write as _;
 
-use crate::catalogue::{Catalogue, Signature, TextKind};
+use crate::catalogue::{Catalogue, Platform, Signature, TextKind};
 
 const WRAP_COLUMNS: usize = 88;
 
@@ -16,8 +16,9 @@ pub fn explain(catalogue: &Catalogue, id: &str) -> Option<String> {
     let (_, group) = catalogue.groups().find(|(_, it)| it.letter == letter)?;
     let _ = writeln!(out, "severity {severity}, group {letter} ({})", group.title);
     let _ = writeln!(out, "\nWhat it means\n{}", wrap(&signature.meaning, "  "));
-    let _ = writeln!(out, "\nWhat to do\n{}", wrap(&signature.remedy, "  "));
-    if let Some(command) = signature.example_command() {
+    let advice = signature.full_advice(None);
+    let _ = writeln!(out, "\nWhat to do\n{}", wrap(&advice, "  "));
+    if let Some(command) = &signature.command {
         let _ = writeln!(out, "\n  {command}");
     }
     if !signature.texts.is_empty() {
@@ -59,7 +60,8 @@ pub fn explain_list(catalogue: &Catalogue) -> String {
 /// Describes the optional settings of a signature in sentences.
 pub(super) fn notes(signature: &Signature) -> Vec<String> {
     let mut notes = Vec::new();
-    if let Some(remedy) = &signature.rancher_remedy {
+    if signature.rancher_remedy.is_some() {
+        let remedy = signature.full_advice(Some(Platform::Rancher));
         notes.push(format!("On k3s and RKE2: {remedy}"));
     }
     if signature.echo {

@@ -28,8 +28,8 @@ pub fn catalogue_markdown(catalogue: &Catalogue) -> Vec<(String, String)> {
             let _ = writeln!(index, "| [{id}]({file}.md#{id}) | {severity} | {cell} |");
             let _ = writeln!(page, "\n## {id}\n\n**{severity}**: {title}.\n");
             let _ = writeln!(page, "{}\n", signature.meaning);
-            let _ = writeln!(page, "**What to do.** {}\n", signature.remedy);
-            if let Some(command) = signature.example_command() {
+            let _ = writeln!(page, "**What to do.** {}\n", signature.full_advice(None));
+            if let Some(command) = &signature.command {
                 let _ = writeln!(page, "```sh\n{command}\n```\n");
             }
             if !signature.texts.is_empty() {

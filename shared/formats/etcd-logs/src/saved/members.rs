@@ -5,6 +5,7 @@
 use std::cmp::Reverse;
 use std::io::Read;
 
+use base::plugin::Plugin;
 use jiff::Timestamp;
 use serde::Serialize;
 
@@ -146,11 +147,12 @@ impl<'c> SavedLogs<'c> {
                 let command = if scan.stats.platform == Some(Platform::Talos) {
                     "talosctl etcd status"
                 } else {
-                    "kubectl etcd-health"
+                    Plugin::Health.name()
                 };
                 diagnosis.notes.push(Note {
                     text: format!("{text}. Check the cluster:"),
                     command: command.to_owned(),
+                    is_recovery: false,
                 });
             }
             members.push(MemberLog {
