@@ -6,6 +6,7 @@
 //! and starts it. If no kind matches, the user gets a *refusal*: the reason, and what to do instead.
 
 use base::error::{Kind, ShownError};
+use base::plugin::Plugin;
 use diagnosis::procedures::static_pod::moved_manifest_hint;
 use model::Distribution;
 use planner::{Refusal, RefusalId};
@@ -18,11 +19,8 @@ use super::{MemberManager, NodeKind, NodeRequest, unsupported};
 /// Every kind of node, in the order in which they are tried.
 pub const KINDS: &[&dyn NodeKind] = &[&Docker, &StaticPod, &SystemdService];
 
-const ACCESS_METHODS: &str = "Reach the node in another way:\n\
-                    - Log in to it with `--ssh USER@ADDRESS`.\n\
-                    - Run this command on the node with `--via local`.\n\
-                    - If etcd is a Docker container, name its engine with `--docker-host`.\n\
-                    - If this API server is down, point the kubeconfig at another one.";
+const ACCESS_METHODS: &str = "Reach the node in another way: `--ssh USER@ADDRESS`, `--via local` on the \
+    node, `--docker-host` for a Docker container, or another API server if this one is down.";
 
 pub enum OpenOutcome {
     Ready(Box<dyn MemberManager>),
@@ -79,18 +77,19 @@ fn unreachable_refusal(request: &NodeRequest<'_>, health_command: &str) -> Refus
     } else {
         "Do not remove, replace or wipe anything until a majority of the members responds."
     };
-    let mut remedy = format!("{ACCESS_METHODS}\n{removal_advice}");
+    let remedy = format!("{ACCESS_METHODS} {removal_advice}");
+    let mut refusal = Refusal::new(RefusalId::NodeUnreachable, sentence, remedy);
     if request.observation.distribution() == Some(Distribution::Kubeadm) && !request.is_healthy() {
-        remedy = format!("{}\n{remedy}", moved_manifest_hint());
+        refusal.steps.push(moved_manifest_hint());
     }
 
     let mut commands = vec![health_command.to_owned()];
     if access_notes.contains("403 Forbidden") {
         // The Kubernetes API denied a request. This prints the roles to ask an administrator for.
-        commands.push("kubectl etcd-health --rbac".to_owned());
+        commands.push(Plugin::Health.line("--rbac"));
     }
     commands.extend(request.remove_command());
-    Refusal::new(RefusalId::NodeUnreachable, sentence, remedy).with_commands(commands)
+    refusal.with_commands(commands)
 }
 
 /// Processes that look like etcd but match no member, such as backup jobs and exporters.

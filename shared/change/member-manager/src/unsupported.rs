@@ -41,9 +41,10 @@ fn refusal_for_candidate(
         let Some(blocker) = candidate.blockers().into_iter().next() else {
             return Some(refusal(&what, &procedure.text).with_commands(procedure.commands));
         };
-        let (why, advice) = (&blocker.sentence, &blocker.remedy);
-        let remedy = format!("Do not replace it by hand either: {why}. {advice}");
-        return Some(refusal(&what, &remedy).with_commands(blocker.commands));
+        let remedy = format!("Do not replace it by hand either: {}.", blocker.sentence);
+        let mut refusal = refusal(&what, &remedy).with_commands(blocker.commands);
+        refusal.steps.push(blocker.remedy);
+        return Some(refusal);
     }
     let is_rancher = matches!(
         candidate.view.observation.distribution(),

@@ -110,7 +110,7 @@ refusals! {
         "Members are identified by their peer URL.";
     ListsDiffer "lists-differ":
         "the healthy members report different member lists",
-        "A membership change is in progress, or one member still lists a removed member (etcd#20967).";
+        "A membership change is in progress, or one member still lists a removed member (etcd#20967). If the list has changed since the plan, somebody removed a member, restored one or used --force-new-cluster.";
     SurvivorForceNewCluster "survivor-force-new-cluster":
         "another member runs with `--force-new-cluster`",
         "At its next restart, that member removes all other members from the cluster.";
@@ -218,7 +218,7 @@ refusals! {
         "The manifest is moved out and back by renaming it within one file system.";
     KubeletSilent "kubelet-silent":
         "the pod keeps running after its manifest was removed",
-        "The kubelet is not processing manifests, so it would not start the new member.";
+        "The kubelet is not processing manifests, so it would not start the new member. It stops pods only after it has reached an API server.";
     NotOursToChange "not-ours-to-change":
         "an operator, a distribution or a service manager controls the member",
         "It would overwrite or undo the changes.";
@@ -239,7 +239,7 @@ refusals! {
         "The data directory cannot be inspected, and the kubelet would not start the new member either.";
     NodeNotReady "node-not-ready":
         "the member's node is NotReady",
-        "etcd may still be running there, and pods cannot be started or stopped without the kubelet.";
+        "etcd may still be running there, and pods cannot be started or stopped without the kubelet. Since kubeadm 1.33, a node becomes NotReady when its etcd member fails.";
     OwnApiServer "own-api-server":
         "the kubeconfig or the kubelet uses the API server on the member's own node",
         "That API server stops with the member, so the replacement could be neither finished nor rolled back through it.";

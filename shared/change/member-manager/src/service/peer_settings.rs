@@ -41,7 +41,7 @@ impl ServiceManager {
                         differences.join("; ")
                     ),
                     remedy: format!(
-                        "{program} requires the same values on a server that joins. Make them \
+                        "{program} requires the same values on a server that joins, so make them \
                          equal in the configuration files or the unit's flags, and try again. If \
                          you change {host}, restart {program} there once the cluster can tolerate it."
                     ),

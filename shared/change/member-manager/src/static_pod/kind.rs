@@ -246,18 +246,16 @@ fn not_ready_refusal(node: &str, why: &str, removal: Option<String>) -> Refusal 
         "" => String::new(),
         why => format!(" ({why})"),
     };
-    let removal_advice = removal.map(|removal| format!(
-"\nIf the machine is permanently lost, run these commands and join a new control-plane node:\n  \
-             {removal}\n  kubectl delete node {node}"));
-    Refusal::new(
+    let mut refusal = Refusal::new(
         RefusalId::NodeNotReady,
         format!("node {node} is NotReady{why}, so no helper pod can run there"),
-        format!(
-            "Since kubeadm 1.33, a node becomes NotReady when its etcd member fails. Add `--ssh \
-             USER@{{address}}`, or run this command on the node with `--via local`. If the cluster has \
-             just regained its quorum, try again in a minute. The kubelet must be \
-             running; check that on the node:\n  systemctl status kubelet{}",
-            removal_advice.unwrap_or_default()
-        ),
-    )
+        "Add `--ssh USER@{address}`, or run this command on the node with `--via local`. If the cluster \
+         has just regained its quorum, try again in a minute.",
+    );
+    let check = "On the node, check that the kubelet is running: `systemctl status kubelet`";
+    refusal.steps.push(check.to_owned());
+    refusal.steps.extend(removal.map(|removal| format!(
+        "If the machine is permanently lost, run these commands and join a new control-plane node:\n     \
+         {removal}\n     kubectl delete node {node}")));
+    refusal
 }

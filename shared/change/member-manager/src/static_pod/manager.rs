@@ -373,7 +373,7 @@ impl StaticPodNode {
                 STOP_DEADLINE.as_secs(),
                 names::MANIFEST_DIR
             ),
-            "check the node's kubelet with `systemctl status kubelet`. A kubelet stops pods only after it has reached an API server. If it cannot reach one, stop etcd's process on the node",
+            "check the node's kubelet with `systemctl status kubelet`. If it cannot reach an API server, stop etcd's process on the node",
         ))
     }
 

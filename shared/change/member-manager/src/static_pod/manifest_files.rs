@@ -178,7 +178,7 @@ fn classify_files(manifests: &mut Manifests, member_label: &str, texts: Vec<(Str
             RefusalId::ManifestInvalid,
             format!("{member_label}: \"{path}\" is not a valid manifest of an etcd pod"),
             &format!(
-                "correct the file on the node. `journalctl --unit kubelet` shows the error. To keep \
+                "correct the file on the node, where `journalctl --unit kubelet` shows the error. To keep \
                  the kubelet from starting etcd with its present data, first move the file to {}",
                 names::stopped_manifest_path()
             ),

@@ -131,31 +131,29 @@ impl Recovery {
         let backups = self.find_backups().await;
         let best_copy = self.copy_directory.path.join("best.db");
         let checked = self.check_newest(&backups, &best_copy).await;
-        let text = &mut refusal.remedy;
         let searched_only_locally = self.nodes_to_search().is_empty();
-        *text += match (checked.lines.is_empty(), searched_only_locally) {
+        let heading = match (checked.lines.is_empty(), searched_only_locally) {
             (true, true) => {
-                "\nThe snapshot directory has no backup. To search the nodes too, use `--ssh`."
+                "The snapshot directory has no backup. To search the nodes too, use `--ssh`."
             }
-            (true, false) => "\nNo backup was found in the usual directories.",
+            (true, false) => "No backup was found in the usual directories.",
             (false, true) => {
-                "\nThe snapshot directory has these backups. To search the nodes too, use `--ssh`."
+                "The snapshot directory has these backups. To search the nodes too, use `--ssh`."
             }
-            (false, false) => "\nThese backups were found:",
+            (false, false) => "These backups were found:",
         };
-        text.extend(checked.lines.iter().map(|line| format!("\n  {line}")));
+        let lines = [vec![heading.to_owned()], checked.lines].concat();
+        refusal.steps.push(lines.join("\n     "));
         if let Some((backup, revision)) = checked.best {
             if let Some(newest) = checked.newest.filter(|it| it.modified > backup.modified) {
-                *text += &format!(
-                    "\nThe newest is {}. Use it instead if the cluster was restored or created again after the backup below, because their revisions then cannot be compared.",
-                    newest.location()
-                );
+                refusal.steps.push(format!(
+"The newest is {}. Use it instead if the cluster was restored or created again after the backup below, because their revisions then cannot be compared.",
+                    newest.location()));
             }
-            *text += &format!(
-                "\nThe best is {}, judging by its revision.",
-                backup.location()
-            );
-            self.add_restore_advice(backup, revision, &best_copy, refusal);
+            let advice = self.offer_restore(backup, revision, &best_copy, refusal);
+            let best = backup.location();
+            let step = format!("The best is {best}, judging by its revision.{advice}");
+            refusal.steps.push(step);
         }
     }
 
@@ -207,21 +205,19 @@ impl Recovery {
         }
     }
 
-    /// Adds the way to restore `backup`, which was downloaded to `copy` if it is on a node.
-    fn add_restore_advice(
+    /// Adds the command to restore `backup`, and returns advice on its file. One on a node was downloaded to `copy`.
+    fn offer_restore(
         &self,
         backup: &Backup,
         revision: i64,
         copy: &Path,
         refusal: &mut Refusal,
-    ) {
+    ) -> String {
         // The distribution restores backups with its own procedure, so no `recover` command is offered.
         if refusal.id == RefusalId::NotOursToChange {
-            refusal.remedy += " Restore it on that node, or copy it to the same path on another.";
-
-            return;
+            return " Restore it on that node, or copy it to the same path on another.".to_owned();
         }
-        let mut path = PathBuf::from(&backup.path);
+        let (mut path, mut advice) = (PathBuf::from(&backup.path), String::new());
         if backup.node.is_some() {
             let name = format!("backup-{}-{revision}.db", engine::stamp(backup.modified));
             path = self.context.options.snapshot_dir().join(name);
@@ -232,11 +228,9 @@ impl Recovery {
                 fs::rename(copy, &path)
             };
             if let Err(error) = keep() {
-                refusal.remedy +=
-                    &format!(" Copy it to this machine, because no copy could be kept: {error}");
-                return;
+                return format!(" Copy it to this machine, because no copy could be kept: {error}");
             }
-            refusal.remedy += " Its snapshot was copied to this machine.";
+            advice += " Its snapshot was copied to this machine.";
         }
         let command = self.rerun_command("recover", |flags| {
             flags.snapshot = Some(path);
@@ -247,6 +241,7 @@ impl Recovery {
             flags.accept_data_loss = false;
         });
         refusal.commands.insert(0, command.into());
+        advice
     }
 
     /// Checks a backup's file. A backup on a node is downloaded, and is left unpacked at `copy`.

@@ -149,7 +149,8 @@ impl Recovery {
         };
         if let Some((_, remedy)) = ClusterView::new(&self.observation).larger_quota_plan() {
             return refuse(Refusal {
-                remedy: format!("The database is full. {}", remedy.text),
+                sentence: format!("{}. The database is full", refusal.sentence),
+                remedy: remedy.text,
                 commands: remedy.commands,
                 ..refusal
             });
@@ -179,7 +180,7 @@ impl Recovery {
     /// Explains that a kubeadm node without an etcd manifest counts as unreachable.
     fn with_manifest_hint(&self, mut refusal: Refusal) -> Refusal {
         if self.is_kubeadm() && refusal.id == RefusalId::OldMajorityMayLive {
-            refusal.remedy = format!("{} Otherwise, {}", moved_manifest_hint(), refusal.remedy);
+            refusal.steps.insert(0, moved_manifest_hint());
         }
         refusal
     }

@@ -178,12 +178,13 @@ impl Removal {
             "the API server on {node} stops with this member, and it is the control-plane endpoint \
              {url} according to {source}"
         );
-        let remedy = "Move the endpoint to a load balancer or to another control-plane node first. If \
-                      it is a name, change its DNS record. Otherwise change it in the kubeadm-config, \
-                      kube-proxy and cluster-info ConfigMaps, in every kubelet.conf and admin.conf, \
-                      and in your users' kubeconfigs. If that node stays, you can add the other members to \
-                      its API server's --etcd-servers instead.";
-        let refusal = Refusal::new(RefusalId::ControlPlaneEndpoint, sentence, remedy);
+        let remedy = "Move the endpoint to a load balancer or to another control-plane node first. If that \
+                      node stays, you can add the other members to its API server's --etcd-servers instead.";
+        let how = "If the endpoint is a name, change its DNS record. Otherwise change it in the kubeadm-config, \
+                   kube-proxy and cluster-info ConfigMaps, in every kubelet.conf and admin.conf, and in your \
+                   users' kubeconfigs.";
+        let mut refusal = Refusal::new(RefusalId::ControlPlaneEndpoint, sentence, remedy);
+        refusal.steps.push(how.to_owned());
         let is_running = self.candidate().member()?.answers_as_listed;
         is_running.then_some(refusal)
     }

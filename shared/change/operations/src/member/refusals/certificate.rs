@@ -24,15 +24,15 @@ pub(super) fn check(state: &TargetState) -> Option<Refusal> {
             .or_else(|| issuer_problem(certificate, state))
     })?;
     let name = &state.target.name;
-    Some(Refusal::new(
-        RefusalId::CertificateAddress,
-        format!("the certificate of {name} is not valid: {why}"),
-        // A valid certificate reconnects a running member to its peers.
-        format!(
-            "If {name} was restored or forced, stop it first and leave it stopped. {}",
-            state.node.wording.certificates
-        ),
-    ))
+    let sentence = format!("the certificate of {name} is not valid: {why}");
+    // A valid certificate reconnects a running member to its peers.
+    let remedy = format!(
+        "If {name} was restored or forced, stop it first and leave it stopped. Give it a valid certificate."
+    );
+    Some(Refusal {
+        steps: vec![state.node.wording.certificates.clone()],
+        ..Refusal::new(RefusalId::CertificateAddress, sentence, remedy)
+    })
 }
 
 /// Reports a certificate that the CA in `state.ca_verifier` did not sign.

@@ -36,7 +36,7 @@ pub(super) fn check_unreplicated_writes(state: &TargetState) -> Option<Refusal> 
             "To compare the logs, name every node with `--ssh` or `--docker-host`. If you already did, choose which data to keep."
         }
         false if has_other_cluster_id && state.entry().is_none() => {
-            "If it belongs to an unrelated cluster, change nothing, and leave its node out of the access flags. Otherwise, clients may have been told that those writes succeeded. Choose which data to keep."
+            "If it belongs to an unrelated cluster, change nothing, and leave its node out of the access flags. Otherwise choose which data to keep, because clients may have been told that those writes succeeded."
         }
         false => {
             "Clients may have been told that those writes succeeded. Choose which data to keep."

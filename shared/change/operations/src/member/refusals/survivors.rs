@@ -26,8 +26,7 @@ pub(super) fn check(state: &TargetState, options: &Options) -> Option<Refusal> {
         return None;
     };
     let sentence = format!("the member list has changed since the plan, and {change}");
-    let remedy = "Somebody removed a member, restored one or used --force-new-cluster. Do not resume this run. \
-                  Abandon it if it is unfinished, and check the cluster.";
+    let remedy = "Do not resume this run. Abandon it if it is unfinished, and check the cluster.";
     let abandon = state
         .unfinished_run
         .iter()
