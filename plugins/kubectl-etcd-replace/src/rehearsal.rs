@@ -11,6 +11,7 @@ use ::rehearsal::{
     leftovers, new_id, removal_commands, remove as remove_all,
 };
 use base::error::ShownError;
+use base::plugin::Plugin;
 use cli::output::Printer;
 use cli::system::shutdown_signal;
 use cluster::access::args::DockerHostArg;
@@ -167,8 +168,8 @@ async fn remove_abandoned(setup: &RehearsalSetup) -> Result<(), ShownError> {
     }
     for id in rehearsals.kept {
         printer.note(&format!(
-            "the rehearsal {id} was kept: remove it with `kubectl etcd-replace rehearse --on {} --remove {id}`",
-            engine.host()
+            "the rehearsal {id} was kept: remove it with `{}`",
+            Plugin::Replace.line(&format!("rehearse --on {} --remove {id}", engine.host()))
         ));
     }
     for id in rehearsals.unknown {
@@ -201,7 +202,8 @@ async fn tear_down(
 fn print_kept_note(setup: &RehearsalSetup, id: &str) {
     let host = setup.engine.host();
     setup.printer.note(&format!(
-        "the cluster is kept: see it with `docker -H {host} ps -a --filter label=io.kubectl-etcd.rehearsal={id}`, remove it with `kubectl etcd-replace rehearse --on {host} --remove {id}`"
+        "the cluster is kept: see it with `docker -H {host} ps -a --filter label=io.kubectl-etcd.rehearsal={id}`, remove it with `{}`",
+Plugin::Replace.line(&format!("rehearse --on {host} --remove {id}"))
     ));
 }
 

@@ -5,6 +5,7 @@
 use ::rehearsal::Report;
 use base::error::ShownError;
 use base::human::human_time;
+use base::plugin::Plugin;
 use cli::output::{Printer, Style};
 use engine::Table;
 use engine::journal::Run;
@@ -39,9 +40,8 @@ pub fn print_rehearsal(
         ));
     }
     if let Some(real_member) = &report.stands_for {
-        text.push_str(&format!(
-            "  to plan the real replacement: `kubectl etcd-replace plan {real_member}`\n"
-        ));
+        let command = Plugin::Replace.line(&format!("plan {real_member}"));
+        text.push_str(&format!("  to plan the real replacement: `{command}`\n"));
     }
     printer.text(text.trim_end());
     Ok(())

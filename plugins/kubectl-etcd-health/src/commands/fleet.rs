@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use base::error::{Kind, ShownError};
+use base::plugin::Plugin;
 use cli::output::Printer;
 use cli::system::{forbid_prompts, shutdown_signal};
 use cluster::access::args::KubeArgs;
@@ -40,10 +41,7 @@ pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
         let mut args = args.clone();
         args.access.kube.context = Some(name.clone());
         args.access.kube.fleet = Some(fleet.clone());
-        let command = format!(
-            "kubectl etcd-health {}",
-            base::shell::for_user_shell(&args.access.to_flags().join(" "))
-        );
+        let command = Plugin::Health.line_with("", &args.access.to_flags());
         let result = match settings_errors.get(name) {
             Some(error) => Err(error.clone()),
             None => check_in_thread(args, cancelled.clone(), printer).await,

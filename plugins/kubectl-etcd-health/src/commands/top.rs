@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use base::error::{Kind, ShownError};
-use base::shell::quote_for_user;
+use base::plugin::Plugin;
+use base::shell::quote;
 use clap::ValueHint;
 use cli::invocation::with_invoked_names;
 use cli::output::Printer;
@@ -97,8 +98,8 @@ fn read_file(path: &Path) -> Result<Report, ShownError> {
             ShownError::unknown(format!("cannot read the etcd database in {source_name:?}"))
                 .caused_by(error.causes().join(": "))
                 .with_hint(format!(
-                    "check it with `kubectl etcd-health db {}`",
-                    quote_for_user(&source_name)
+                    "check it with `{}`",
+                    Plugin::Health.line(&format!("db {}", quote(&source_name)))
                 ))
         })?,
     };

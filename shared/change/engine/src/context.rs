@@ -15,6 +15,7 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use base::error::ShownError;
+use base::plugin::Plugin;
 use base::retry::RETRY_PAUSE;
 use base::stop_flag::StopFlag;
 use cli::output::Printer;
@@ -223,7 +224,7 @@ impl Context {
             .filter(|(recorded, reached)| *recorded != reached)
         {
             return Err(ShownError::refused(format!("{} is unfinished at {recorded}, but these flags reach {reached}, which may be another cluster with the same ids", run.title()))
-        .with_hint(format!("finish that run with its own flags:\n  kubectl etcd-replace resume {} {}", run.run, base::shell::for_user_shell(&run.access_flags.join(" ")))));
+        .with_hint(format!("finish that run with its own flags:\n  {}", Plugin::Replace.line_with(&format!("resume {}", run.run), &run.access_flags))));
         }
         let journal = Journal::open(&self.options.runs_dir, &self.lock_holder.run)?;
         let (run, stored_run) = (self.run.get_mut(), Run::load(journal.directory()));

@@ -5,6 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use base::plugin::Plugin;
 use base::shell::quote;
 use member_manager::NodeRequest;
 use planner::{Refusal, RefusalId};
@@ -142,12 +143,12 @@ impl Options {
     }
 
     pub fn health_command(&self) -> String {
-        self.append_flags("kubectl etcd-health".to_owned(), [])
+        Plugin::Health.line_with("", &self.access_flags)
     }
 
     /// Builds a `kubectl etcd-replace` command with only the access flags.
     pub fn command(&self, arguments: &str) -> String {
-        self.append_flags(format!("kubectl etcd-replace {arguments}"), [])
+        self.append_flags(arguments, [])
     }
 
     /// Builds the `resume` command with the user's choices, so that it also works without the journal.
@@ -175,12 +176,11 @@ impl Options {
         for refusal in &choices.overridden {
             flags.push(refusal.override_flag().map(str::to_owned));
         }
-        self.append_flags(format!("kubectl etcd-replace {arguments}"), flags)
+        self.append_flags(arguments, flags)
     }
 
     pub fn rollback_command(&self, name: &str) -> String {
-        let command = format!("kubectl etcd-replace rollback {}", quote(name));
-        self.append_flags(command, [self.helper_flag()])
+        self.append_flags(&format!("rollback {}", quote(name)), [self.helper_flag()])
     }
 
     pub fn abandon_command(&self, run: &str) -> String {
@@ -188,8 +188,8 @@ impl Options {
     }
 
     pub fn cleanup_command(&self, member: &str) -> String {
-        let command = format!("kubectl etcd-replace cleanup {}", quote(member));
-        self.append_flags(command, [self.aside_flag(), self.helper_flag()])
+        let arguments = format!("cleanup {}", quote(member));
+        self.append_flags(&arguments, [self.aside_flag(), self.helper_flag()])
     }
 
     fn helper_flag(&self) -> Option<String> {
@@ -202,14 +202,12 @@ impl Options {
 
     fn append_flags(
         &self,
-        command: String,
+        arguments: &str,
         flags: impl IntoIterator<Item = Option<String>>,
     ) -> String {
         let flags = flags.into_iter().flatten();
         let flags = flags.chain(self.access_flags.iter().cloned());
-        base::shell::for_user_shell(
-            &flags.fold(command, |command, flag| format!("{command} {flag}")),
-        )
+        Plugin::Replace.line_with(arguments, &flags.collect::<Vec<_>>())
     }
 }
 

@@ -4,7 +4,8 @@
 
 use std::path::Path;
 
-use base::shell::quote_for_user;
+use base::plugin::Plugin;
+use base::shell::quote;
 use etcd_files::{
     AlarmKind, DbReport, FaultKind, FileFaultKind, FilesKind, FilesReport, Severity, Verdict,
     WalReport,
@@ -113,13 +114,13 @@ fn add_damage_steps(report: &FilesReport, database: &DbReport, steps: &mut Vec<S
     step(RECOVER_ADVICE);
     step(SALVAGE_ADVICE);
     let path = match report.files {
-        FilesKind::DataDir => quote_for_user(&report.path),
+        FilesKind::DataDir => quote(&report.path),
         // The log holds the latest writes, so the whole directory is better than the database alone.
         _ => "DATA_DIRECTORY".to_owned(),
     };
     step(&format!(
-        "to rebuild a snapshot for another restore tool, such as that of k3s, RKE2, Talos or k0s: \
-         `kubectl etcd-replace salvage {path} salvaged.db`"
+        "to rebuild a snapshot for another restore tool, such as that of k3s, RKE2, Talos or k0s: `{}`",
+        Plugin::Replace.line(&format!("salvage {path} salvaged.db"))
     ));
     let mut kinds = database.faults.iter().map(|fault| &fault.kind);
     if kinds.any(|kind| matches!(kind, FaultKind::Unreadable { .. })) {

@@ -8,6 +8,7 @@
 use std::cmp::Reverse;
 
 use base::human::pluralize;
+use base::plugin::Plugin;
 use base::terminal::printable;
 
 use crate::kubectl;
@@ -30,14 +31,14 @@ const MANY_OBJECTS: u64 = 10_000;
 const MIN_WRITES: f64 = 2.5;
 const MIN_NEW_OBJECTS: f64 = 9.5;
 const MAX_DELETE_COMMANDS: usize = 3;
-const DEFRAG_COMMAND: &str = "kubectl etcd-replace defrag";
 
 /// The bytes that a conclusion accounts for (its *weight*), and the conclusion.
 type WeightedConclusion = (u64, Conclusion);
 
 impl Report {
-    /// Sets the conclusions, largest first. Without `with_kubectl`, only [`DEFRAG_COMMAND`] is suggested.
+    /// Sets the conclusions, largest first. Without `with_kubectl`, only `defrag` is suggested.
     pub(crate) fn conclude(&mut self, most_history: &[Object], with_kubectl: bool) {
+        let defrag = Plugin::Replace.line("defrag");
         let rewrites = self
             .rewritten_object(most_history)
             .or_else(|| self.rewritten_resource());
@@ -52,7 +53,7 @@ impl Report {
         conclusions.sort_by_key(|(bytes, _)| Reverse(*bytes));
         let mut conclusions = conclusions.into_iter().map(|(_, mut conclusion)| {
             if !with_kubectl {
-                conclusion.commands.retain(|it| it == DEFRAG_COMMAND);
+                conclusion.commands.retain(|it| *it == defrag);
                 conclusion.delete.clear();
             }
             conclusion
@@ -60,7 +61,7 @@ impl Report {
         self.conclusion = conclusions.next().unwrap_or_else(|| self.nothing_unusual());
         self.other_conclusions = conclusions.collect();
         if self.has_alarm && self.conclusion.kind != Cause::FreePages {
-            self.conclusion.commands.push(DEFRAG_COMMAND.to_owned());
+            self.conclusion.commands.push(defrag);
         }
     }
 
@@ -260,7 +261,7 @@ impl Report {
             ),
             _ => return None,
         };
-        let command = Some("kubectl etcd-health".to_owned());
+        let command = Some(Plugin::Health.line(""));
         // If one object has most of the history, subtract its share, so that `rewritten_object` ranks first.
         let bytes = match most_history.first().and_then(|it| it.history_bytes) {
             Some(largest) if largest > history / 2 => history - largest,
@@ -279,7 +280,7 @@ impl Report {
             format_size(free),
             format_size(file)
         );
-        let command = Some(DEFRAG_COMMAND.to_owned());
+        let command = Some(Plugin::Replace.line("defrag"));
         applies.then(|| (free, conclusion(Cause::FreePages, &text, command)))
     }
 
@@ -293,7 +294,7 @@ impl Report {
              frees it. To see those objects, save a snapshot and pass it to this command.",
             format_size(other)
         );
-        let command = "kubectl etcd-replace snapshot".to_owned();
+        let command = Plugin::Replace.line("snapshot");
         (self.source == Source::Member && self.revision > self.compact_revision)
             .then(|| (other, conclusion(Cause::Rewrites, &text, Some(command))))
     }
@@ -308,7 +309,7 @@ impl Report {
             }
             _ => "No resource or writer takes an unusual amount of space.",
         };
-        let command = self.is_nearly_full().then_some("kubectl etcd-health");
+        let command = self.is_nearly_full().then_some(Plugin::Health.name());
         conclusion(Cause::NothingUnusual, text, command.map(str::to_owned))
     }
 }

@@ -7,7 +7,8 @@ use std::ops::Range;
 use std::path::Path;
 
 use base::error::ShownError;
-use base::shell::quote_for_user;
+use base::plugin::Plugin;
+use base::shell::quote;
 use etcd_files::format::{
     BranchElement, BucketHeader, KeyValue, LeafElement, PageHeader, PageKind, ReadAheadBuffer,
     Revision, find_files, misplaced_element, read_metas,
@@ -39,8 +40,8 @@ pub fn read_file(path: &Path, quota_bytes: Option<u64>) -> Result<Report, ShownE
     };
     tally_database(&database, report).map_err(|error| {
         failed().caused_by(error).with_hint(format!(
-            "check it with `kubectl etcd-health db {}`. If etcd is running, omit the file",
-            quote_for_user(&name)
+            "check it with `{}`. If etcd is running, omit the file",
+            Plugin::Health.line(&format!("db {}", quote(&name)))
         ))
     })
 }
@@ -75,7 +76,7 @@ pub fn read_and_check_file(path: &Path, name: &str) -> Result<Report, ShownError
         report.conclusion = Conclusion {
             kind: Cause::Damaged,
             text: format!("The file {problem}, so these figures may be incomplete or wrong."),
-            commands: vec![format!("kubectl etcd-health db {}", quote_for_user(name))],
+            commands: vec![Plugin::Health.line(&format!("db {}", quote(name)))],
             delete: Vec::new(),
         };
     }

@@ -12,6 +12,7 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
+use base::plugin::Plugin;
 use clap::Command;
 
 #[derive(Clone, Copy, Debug)]
@@ -25,11 +26,11 @@ pub struct ProgramNames {
 /// Both plugins, because each mentions the other in its output.
 pub const PLUGINS: [ProgramNames; 2] = [
     ProgramNames {
-        plugin: "kubectl etcd-health",
+        plugin: Plugin::Health.name(),
         file: "kubectl-etcd_health",
     },
     ProgramNames {
-        plugin: "kubectl etcd-replace",
+        plugin: Plugin::Replace.name(),
         file: "kubectl-etcd_replace",
     },
 ];

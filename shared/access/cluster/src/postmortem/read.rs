@@ -7,6 +7,7 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use base::plugin::Plugin;
 use diagnosis::report::{Assessment, Evidence};
 use etcd_files::sentences::{describe_database, describe_file_faults, describe_files, is_sound};
 use etcd_files::{
@@ -55,7 +56,7 @@ async fn check_member_files(candidate: &Candidate, options: &PostmortemOptions) 
     let search = find(candidate, &options.nodes, context, COPY_TIMEOUT);
     let (source, sentences) = match timeout(READ_TIMEOUT, search).await {
         Ok(Some(DataLocation::Local { data_dir, wal_dir })) => {
-            let mut source = format!("kubectl etcd-health db {}", data_dir.display());
+            let mut source = format!("{} db {}", Plugin::Health.name(), data_dir.display());
             if let Some(wal_dir) = &wal_dir {
                 source.push_str(&format!(" --wal-dir {}", wal_dir.display()));
             }

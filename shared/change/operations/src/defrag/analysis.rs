@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base::error::ShownError;
+use base::plugin::Plugin;
 use diagnosis::view::MemberView;
 use engine::{Failure, Step, StepId, StepText};
 
@@ -31,9 +32,8 @@ impl Step<Defrag> for Analyze {
     }
 
     fn describe(&self, defrag: &Defrag) -> StepText {
-        let mut words = vec!["kubectl etcd-health top".to_owned()];
-        words.extend_from_slice(&defrag.context.options.access_flags);
-        StepText::new("Report what fills the database.", [words.join(" ")])
+        let command = Plugin::Health.line_with("top", &defrag.context.options.access_flags);
+        StepText::new("Report what fills the database.", [command])
     }
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {

@@ -5,7 +5,8 @@
 //! A position, such as `source.log`, indexes both `self.members` and `evidence.candidates`.
 
 use base::human::human_bytes;
-use base::shell::quote_for_user;
+use base::plugin::Plugin;
+use base::shell::quote;
 use diagnosis::blockers::would_fail;
 use diagnosis::view::{ClusterView, FileComparison};
 use engine::{Failure, refuse};
@@ -43,7 +44,7 @@ impl Recovery {
             format!("\"{path}\" {problem}"),
             "use another snapshot, or see what is wrong with this one",
         );
-        refuse(refusal.with_commands([format!("kubectl etcd-health db {}", quote_for_user(&path))]))
+        refuse(refusal.with_commands([Plugin::Health.line(&format!("db {}", quote(&path)))]))
     }
 
     /// Refuses a snapshot from a newer minor release than that of the member that restores it.

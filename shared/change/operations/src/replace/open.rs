@@ -8,7 +8,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use base::error::ShownError;
-use base::shell::quote_for_user;
+use base::plugin::Plugin;
+use base::shell::quote;
 use diagnosis::blockers::Candidate;
 use diagnosis::view::{ClusterView, Target};
 use engine::journal::{Event, Journal, Outcome, Run, is_in_use, load_definition, load_runs};
@@ -415,7 +416,7 @@ fn missing_member_hint(observation: &Observation, name: &str) -> Option<String> 
     let view = ClusterView::new(observation);
     let mut missing = view.missing_members().into_iter();
     let missing = missing.find(|member| member.name == name || member.host == name)?;
-    let command = format!("kubectl etcd-replace node {}", quote_for_user(name));
+    let command = Plugin::Replace.line(&format!("node {}", quote(name)));
     let command = view.command_including_node(&missing, &command);
     Some(format!(
         "{} is not in the member list, but the settings of {} name it at {}. If that is still its \

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use base::shell::quote_for_user;
+use base::plugin::Plugin;
+use base::shell::quote;
 use cli::system::{create_private_dir, free_bytes, private_file, sync_dir};
 use diagnosis::view::MemberView;
 use engine::journal::Event;
@@ -365,7 +366,7 @@ fn damaged_refusal(from: &str, partial: &Path, report: &DbReport) -> Refusal {
         false => kinds.join(", "),
     };
     let path = partial.to_string_lossy();
-    let command = format!("kubectl etcd-health db {}", quote_for_user(&path));
+    let command = Plugin::Health.line(&format!("db {}", quote(&path)));
     Refusal::new(
         RefusalId::SnapshotDamaged,
         format!("the snapshot of \"{from}\" failed its check: {faults}"),
