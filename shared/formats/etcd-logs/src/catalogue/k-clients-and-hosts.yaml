@@ -438,8 +438,8 @@ signatures:
       A client gave up waiting. The etcd client retries until its deadline, so the same error
       hides a member that is down, a lost quorum, a slow disk and a rejected certificate.
     remedy: >-
-      Read the log of the member that was asked. That member is down, has no leader, is too slow,
-      or rejects the client's certificate or URL scheme.
+      Check the member that was asked. Its own log shows whether it is down, has no leader, is too
+      slow, or rejects the client's certificate or URL scheme.
     echo: true
     repeats_seconds: 30
     over_when: [ready, peer, leader]
