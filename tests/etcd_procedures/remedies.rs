@@ -61,7 +61,9 @@ fn catalogue(lab: &ServiceLab, operator: &Operator) {
         .etcdutl
         .unwrap();
     let etcdutl = lab.install(0, &etcdutl).unwrap();
-    operator.succeed(&on_node("etcdctl snapshot save FILE; mkdir -p copy/member/snap; head -c -32 FILE > copy/member/snap/db"));
+    operator.succeed(&on_node(
+        "etcdctl snapshot save FILE; mkdir -p copy/member/snap; head -c -32 FILE > copy/member/snap/db",
+    ));
     let remedies = catalogue_remedies();
     let commands = remedies.iter().flat_map(|(_, it)| {
         commands_in_text(&it.text).chain(it.commands.iter().map(planner::Command::as_str))
@@ -86,7 +88,7 @@ fn catalogue(lab: &ServiceLab, operator: &Operator) {
         let values = [
             ("DATA_DIR", lab.style(0).data_dir()),
             ("REVISION", "2"),
-            ("{member}", "a"),
+            ("NAME", "a"),
             ("LIST", "a=URL"),
             ("URL", "http://127.0.0.1:1"),
             ("etcdutl", &etcdutl),

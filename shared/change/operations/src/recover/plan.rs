@@ -179,7 +179,7 @@ impl Recovery {
     /// Explains that a kubeadm node without an etcd manifest counts as unreachable.
     fn with_manifest_hint(&self, mut refusal: Refusal) -> Refusal {
         if self.is_kubeadm() && refusal.id == RefusalId::OldMajorityMayLive {
-            refusal.remedy = format!("{} Otherwise, {}", moved_manifest_hint(), refusal.remedy);
+            refusal.steps.insert(0, moved_manifest_hint());
         }
         refusal
     }

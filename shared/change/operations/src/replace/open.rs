@@ -8,7 +8,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use base::error::ShownError;
-use base::shell::quote_for_user;
+use base::plugin::Plugin;
+use base::shell::quote;
 use diagnosis::blockers::Candidate;
 use diagnosis::view::{ClusterView, Target};
 use engine::journal::{Event, Journal, Outcome, Run, is_in_use, load_definition, load_runs};
@@ -415,10 +416,10 @@ fn missing_member_hint(observation: &Observation, name: &str) -> Option<String> 
     let view = ClusterView::new(observation);
     let mut missing = view.missing_members().into_iter();
     let missing = missing.find(|member| member.name == name || member.host == name)?;
-    let arguments = format!("node {}", base::shell::quote(name));
+    let arguments = format!("node {}", quote(name));
     let command = view
         .flags_including_node(&missing)
-        .map(|flags| base::plugin::Plugin::Replace.line_with(&arguments, &flags));
+        .map(|flags| Plugin::Replace.line_with(&arguments, &flags));
     Some(format!(
         "{} is not in the member list, but the settings of {} name it at {}. If that is still its \
          address, add it again with access to its node{}",

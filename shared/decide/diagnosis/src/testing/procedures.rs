@@ -145,7 +145,8 @@ pub fn catalogue_remedies() -> Vec<(&'static str, Remedy)> {
         Remedy::new(Need::Attention, [], RESTORE_STEPS.join(" "), []),
     ));
     for signature in etcd_logs::catalogue().unwrap().signatures() {
-        let texts = signature.rancher_remedy.iter().chain([&signature.remedy]);
+        let texts = [None, Some(etcd_logs::Platform::Rancher)]
+            .map(|platform| signature.full_advice(platform));
         all.extend(texts.map(|text| {
             (
                 signature.id.as_str(),
