@@ -196,14 +196,8 @@ impl Up {
 impl Break {
     fn run(self, printer: Printer) -> Result<(), ShownError> {
         let Some(name) = self.fault else {
-            let width = Fault::all()
-                .iter()
-                .map(|fault| fault.name.len())
-                .max()
-                .unwrap_or(0);
-            for fault in Fault::all() {
-                printer.data(&format!("{:width$}  {}", fault.name, fault.what));
-            }
+            let rows = Fault::all().iter().map(|fault| [fault.name, fault.what]);
+            printer.data(&base::table::draw(&[], 2, rows));
             return Ok(());
         };
         let fault = Fault::named(&name)?;

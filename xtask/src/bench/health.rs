@@ -10,7 +10,7 @@ use lab::fault::Fault;
 use lab::{Lab, LabSpec};
 
 use super::startup;
-use super::times::{Times, row, seconds};
+use super::times::{Times, line, row, seconds};
 
 /// Arguments of `bench health`.
 #[derive(Debug, clap::Args)]
@@ -197,10 +197,7 @@ fn round(lab: &Lab, program: &Path, home: &Path, runs: u32) -> Round {
 impl Round {
     /// Prints the table; returns ours / slowest single call.
     fn print(&self, printer: Printer) -> f64 {
-        printer.data(&format!(
-            "{:28} {:>9} {:>9} {:>9}",
-            "seconds", "median", "min", "max"
-        ));
+        printer.data(&line(["seconds", "median", "min", "max"]));
         printer.data(&row("kubectl etcd-health -o json", &self.ours, seconds));
         for (name, times) in &self.calls {
             printer.data(&row(&format!("etcdctl {name}"), times, seconds));

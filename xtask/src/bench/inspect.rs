@@ -8,6 +8,8 @@ use std::process::{Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use base::error::ShownError;
+use base::table::Align::{Left, Right};
+use base::table::draw;
 use clap::Args;
 use cli::output::Printer;
 use lab::Run;
@@ -117,13 +119,11 @@ const SOCKET: &str = "/var/run/docker.sock";
 fn table(rows: &[Row], printer: Printer) {
     let own = rows.iter().find(|row| row.what == "docker-inspect-run");
     let own = own.map_or(1.0, |row| row.milliseconds);
-    for row in rows {
-        let Row { what, milliseconds } = row;
-        let ratio = milliseconds / own;
-        printer.data(&format!(
-            "  {what:26} {milliseconds:10.1} ms   {ratio:8.2} x"
-        ));
-    }
+    let rows = rows.iter().map(|Row { what, milliseconds }| {
+        let ratio = format!("{:.2} x", milliseconds / own);
+        [format!("  {what}"), format!("{milliseconds:.1} ms"), ratio]
+    });
+    printer.data(&draw(&[Left(28), Right(13), Right(12)], 1, rows));
 }
 
 fn median(mut times: Vec<f64>) -> f64 {

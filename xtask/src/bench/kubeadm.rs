@@ -11,7 +11,7 @@ use lab::{Lab, LabSpec, PATIENCE, Run, until};
 use super::health::{Programs, compare, load_average};
 use super::outage::{NO_QUORUM, WORKING, is_within, measure, wait_for_calm, wait_for_no_leader};
 use super::recover::recover;
-use super::times::{Times, row, seconds};
+use super::times::{Times, line, row, seconds};
 
 const MAX_UNTIL_WRITABLE: Duration = Duration::from_secs(10);
 const MAX_RECOVERY: Duration = Duration::from_secs(27);
@@ -97,10 +97,7 @@ impl BenchKubeadm {
                 exec.args(["etcdctl", "endpoint", "status"]).args(&flags),
             )?));
         }
-        printer.data(&format!(
-            "{:28} {:>9} {:>9} {:>9}",
-            "seconds", "median", "min", "max"
-        ));
+        printer.data(&line(["seconds", "median", "min", "max"]));
         printer.data(&row("health from a kubeconfig", &ours, seconds));
         printer.data(&row("kubectl exec etcdctl", &peer, seconds));
         Ok(compare(ours.median(), peer.median(), 2.5, printer))
@@ -112,11 +109,7 @@ fn replacement(lab: &Lab, programs: &Programs, printer: Printer) -> lab::Result<
         lab,
         plugin(lab, programs, "replace").args(["node", "n2", "--ssh", "ubuntu@{address}", "--yes"]),
     )?;
-    printer.data(&format!(
-        "{:28} {:>9}",
-        "replacement over ssh",
-        seconds(ours)
-    ));
+    printer.data(&line(["replacement over ssh", &seconds(ours)]));
     lab.heal()?;
     let etcdctl = lab.binaries().etcdctl.display().to_string();
     let script = Run::new(lab.ssh().wrapper_folder.join("ssh"))
@@ -130,11 +123,7 @@ fn replacement(lab: &Lab, programs: &Programs, printer: Printer) -> lab::Result<
         .args([&lab.node(0).client_url(), "n2", &lab.node(1).peer_url()])
         .input(MANUAL_STEPS);
     let manual = repair(lab, script)?;
-    printer.data(&format!(
-        "{:28} {:>9}",
-        "the same steps as a script",
-        seconds(manual)
-    ));
+    printer.data(&line(["the same steps as a script", &seconds(manual)]));
     Ok(compare(ours, manual, 1.0, printer))
 }
 

@@ -10,7 +10,7 @@ use cli::output::Printer;
 use lab::{PATIENCE, Run, ServiceLab, Style, until};
 
 use super::health::{Programs, load_average, met};
-use super::times::{Times, row, seconds};
+use super::times::{Times, line, row, seconds};
 
 const RUNS: u32 = 5;
 /// 1.25 times the default dial timeout.
@@ -51,10 +51,7 @@ pub fn run(printer: Printer) -> Result<ExitCode, ShownError> {
     );
     let (mut one, mut all) = (health(&nodes[..1]), health(&nodes));
 
-    printer.data(&format!(
-        "{:28} {:>9} {:>9} {:>9}",
-        "seconds", "median", "min", "max"
-    ));
+    printer.data(&line(["seconds", "median", "min", "max"]));
     let healthy_one = measure("ssh, one named, healthy", &mut one, WORKING, printer)?;
     let healthy_all = measure("ssh, all named, healthy", &mut all, WORKING, printer)?;
     let healthy = measure("direct, healthy", &mut direct, WORKING, printer)?;

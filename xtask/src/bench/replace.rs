@@ -5,6 +5,7 @@ use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use base::error::ShownError;
+use base::table::{Align, draw};
 use cli::output::Printer;
 use lab::fault::Fault;
 use lab::{Lab, LabSpec, Node};
@@ -73,12 +74,10 @@ fn measure(
     printer: Printer,
 ) -> Result<bool, ShownError> {
     let lab = Lab::up(spec)?;
+    let columns = [8, 10, 10, 8].map(Align::Right);
     printer.data(&format!(
-        "{:>8} {:>10} {:>10} {:>8}   (etcd {}, {} members, seconds)",
-        "MB",
-        "ours",
-        "by hand",
-        "ratio",
+        "{}   (etcd {}, {} members, seconds)",
+        draw(&columns, 1, [["MB", "ours", "by hand", "ratio"]]),
         lab.etcd_version(),
         lab.members().len()
     ));
@@ -92,12 +91,11 @@ fn measure(
         let by_hand = round(&lab, &filled, || by_hand::replace(&lab))?;
         let ratio = ours.as_secs_f64() / by_hand.as_secs_f64();
         is_good &= ratio <= LIMIT;
-        printer.data(&format!(
-            "{megabytes:>8} {:>10.1} {:>10.1} {ratio:>8.2}   aim at most {LIMIT}: {}",
-            ours.as_secs_f64(),
-            by_hand.as_secs_f64(),
-            met(ratio <= LIMIT)
-        ));
+        let [ours, by_hand] = [ours, by_hand].map(|time| format!("{:.1}", time.as_secs_f64()));
+        let aim = format!("  aim at most {LIMIT}: {}", met(ratio <= LIMIT));
+        let ratio = format!("{ratio:.2}");
+        let row = [megabytes.to_string(), ours, by_hand, ratio, aim];
+        printer.data(&draw(&columns, 1, [row]));
     }
     Ok(is_good)
 }

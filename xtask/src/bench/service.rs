@@ -9,7 +9,7 @@ use lab::{ServiceLab, Style};
 
 use super::by_hand::done;
 use super::health::{Programs, load_average, met};
-use super::times::{Times, row, seconds};
+use super::times::{Times, line, row, seconds};
 
 /// The plugin may take this many times as long as the script.
 const LIMIT: f64 = 1.3;
@@ -99,10 +99,7 @@ impl BenchService {
             }
         }
         let ratio = ours.median().div_duration_f64(theirs.median());
-        printer.data(&format!(
-            "{:28} {:>9} {:>9} {:>9}",
-            "seconds", "median", "min", "max"
-        ));
+        printer.data(&line(["seconds", "median", "min", "max"]));
         printer.data(&row("kubectl etcd-replace", &ours, seconds));
         printer.data(&row("script without checks", &theirs, seconds));
         printer.data(&format!(

@@ -8,7 +8,7 @@ use cli::output::Printer;
 use lab::{Lab, LabSpec, PATIENCE, until};
 
 use super::health::{Programs, load_average, met};
-use super::times::{Times, row, seconds};
+use super::times::{Times, line, row, seconds};
 
 const RUNS: u32 = 15;
 const DEAD_RUNS: u32 = 5;
@@ -68,10 +68,7 @@ pub fn run(printer: Printer) -> Result<ExitCode, ShownError> {
         programs.profile,
         load_average()
     ));
-    printer.data(&format!(
-        "{:28} {:>9} {:>9} {:>9}",
-        "seconds", "median", "min", "max"
-    ));
+    printer.data(&line(["seconds", "median", "min", "max"]));
     let [all, one, peer] = cases.map(|(name, _, times)| {
         printer.data(&row(name, &times, seconds));
         times.median().as_secs_f64()
@@ -94,11 +91,7 @@ pub fn run(printer: Printer) -> Result<ExitCode, ShownError> {
             _ => Err(ShownError::failed("the dead machine was not reported")),
         }
     };
-    printer.data(&format!(
-        "{:28} {:>9}",
-        "as the machine dies",
-        seconds(check()?)
-    ));
+    printer.data(&line(["as the machine dies", &seconds(check()?)]));
     // Until the API server has closed its connections to that member, some of its requests hang.
     until("the API server to answer promptly", 2 * PATIENCE, || {
         let list = ["get", "nodes,pods", "--request-timeout=1s"];

@@ -8,7 +8,7 @@ use base::error::ShownError;
 use cli::output::Printer;
 
 use super::health::{Programs, met, timed};
-use super::times::{Times, milliseconds, row};
+use super::times::{Times, line, milliseconds, row};
 
 /// Our programs and the most a release build of each may weigh, in bytes.
 const PROGRAMS: &[(&str, u64)] = &[
@@ -62,10 +62,7 @@ pub fn measure(
         "\nStart-up, {} build (--help, each {runs} times, in turn)",
         programs.profile
     ));
-    printer.data(&format!(
-        "{:28} {:>9} {:>9} {:>9}",
-        "milliseconds", "median", "min", "max"
-    ));
+    printer.data(&line(["milliseconds", "median", "min", "max"]));
     for (name, _, times) in &all {
         printer.data(&row(name, times, milliseconds));
     }
@@ -102,13 +99,13 @@ fn sizes(programs: &Programs, etcdctl: &Path, printer: Printer) -> bool {
             "not judged"
         };
         printer.data(&format!(
-            "{name:28} {:>9.2}   limit {:.1}: {judged}",
-            size as f64 / 1e6,
+            "{}   limit {:.1}: {judged}",
+            line([name, &format!("{:.2}", size as f64 / 1e6)]),
             *limit as f64 / 1e6
         ));
     }
     if let Some(size) = bytes(etcdctl) {
-        printer.data(&format!("{:28} {:>9.2}", "etcdctl", size as f64 / 1e6));
+        printer.data(&line(["etcdctl", &format!("{:.2}", size as f64 / 1e6)]));
     }
     is_good
 }

@@ -2,6 +2,9 @@
 
 use std::time::Duration;
 
+use base::table::Align::{Left, Right};
+use base::table::draw;
+
 /// How long the runs of one thing took.
 #[derive(Debug, Default)]
 pub struct Times(Vec<Duration>);
@@ -33,10 +36,15 @@ impl Times {
 /// One line of a table: name, median, min, max.
 pub fn row(name: &str, times: &Times, unit: fn(Duration) -> String) -> String {
     if times.0.is_empty() {
-        return format!("{name:28} {:>9}", "did not run");
+        return line([name, "did not run"]);
     }
     let [median, min, max] = [times.median(), times.min(), times.max()].map(unit);
-    format!("{name:28} {median:>9} {min:>9} {max:>9}")
+    line([name, &median, &min, &max])
+}
+
+/// A name and up to three values. Each line is printed as soon as it is measured.
+pub fn line<const N: usize>(cells: [&str; N]) -> String {
+    draw(&[Left(28), Right(9), Right(9), Right(9)], 1, [cells])
 }
 
 /// As seconds.

@@ -6,6 +6,8 @@ use std::process::{ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use base::error::ShownError;
+use base::table::Align::{self, Left, Right};
+use base::table::draw;
 use cli::output::Printer;
 use lab::{Lab, LabSpec, LinkSpeed, PATIENCE, ServiceLab, SlowLink, Style, until};
 
@@ -27,6 +29,16 @@ pub struct BenchVpn {
     kubeadm: bool,
 }
 
+const COLUMNS: [Align; 7] = [
+    Left(32),
+    Right(10),
+    Right(8),
+    Right(10),
+    Right(8),
+    Right(8),
+    Right(8),
+];
+
 struct Table {
     printer: Printer,
     link: SlowLink,
@@ -43,10 +55,8 @@ impl BenchVpn {
             programs.profile,
             load_average()
         ));
-        printer.data(&format!(
-            "{:32}{:>10}{:>8}{:>10}{:>8}{:>8}{:>8}",
-            "", "no delay", "MB", "VPN", "MB", "units", "target"
-        ));
+        let header = ["", "no delay", "MB", "VPN", "MB", "units", "target"];
+        printer.data(&draw(&COLUMNS, 0, [header]));
         let table = |link, path: String, home| Table {
             printer,
             link,
@@ -211,21 +221,17 @@ impl Table {
         target: u32,
         measure: impl Fn(&Self) -> Result<Duration, ShownError>,
     ) -> Result<(), ShownError> {
-        let (mut line, mut seconds) = (format!("{name:32}"), 0.0);
+        let (mut line, mut seconds) = (vec![name.to_owned()], 0.0);
         for speed in [LinkSpeed::default(), LinkSpeed::VPN] {
             self.link.set_speed(speed);
             seconds = measure(self)?.as_secs_f64();
-            line += &format!(
-                "{seconds:8.1} s{:8.2}",
-                self.link.take_traffic().downloaded_bytes as f64 / 1e6
-            );
+            let megabytes = self.link.take_traffic().downloaded_bytes as f64 / 1e6;
+            line.extend([format!("{seconds:.1} s"), format!("{megabytes:.2}")]);
         }
-        line += &format!(
-            "{:8.1}",
-            seconds / *self.unit_seconds.get_or_insert(seconds)
-        );
-        line.extend((target > 0).then(|| format!("{target:8}")));
-        self.printer.data(&line);
+        let units = seconds / *self.unit_seconds.get_or_insert(seconds);
+        line.push(format!("{units:.1}"));
+        line.extend((target > 0).then(|| target.to_string()));
+        self.printer.data(&draw(&COLUMNS, 0, [line]));
         Ok(())
     }
 }

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use base::error::ShownError;
+use base::table::{Align, draw};
 use clap::Args;
 use cli::output::Printer;
 
@@ -25,9 +26,8 @@ impl Soak {
     /// Runs the entries in turn, and then prints the result of each.
     pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
         if self.list {
-            for entry in ENTRIES {
-                printer.data(&format!("{:22} {}", entry.name, entry.what));
-            }
+            let rows = ENTRIES.iter().map(|entry| [entry.name, entry.what]);
+            printer.data(&draw(&[Align::Left(22)], 1, rows));
             return Ok(ExitCode::SUCCESS);
         }
         let chosen = chosen(&self.names)?;
@@ -41,14 +41,11 @@ impl Soak {
             let begun = Instant::now();
             let passed = cargo(entry.cargo, entry.env)?;
             is_good &= passed;
-            lines.push(format!(
-                "{:22} {:>6.1} min   {}",
-                entry.name,
-                begun.elapsed().as_secs_f64() / 60.0,
-                if passed { "passed" } else { "FAILED" }
-            ));
+            let minutes = begun.elapsed().as_secs_f64() / 60.0;
+            let result = if passed { "passed" } else { "FAILED" };
+            lines.push([entry.name.into(), format!("{minutes:.1} min   {result}")]);
         }
-        printer.data(&lines.join("\n"));
+        printer.data(&draw(&[Align::Left(22), Align::Right(19)], 1, lines));
         Ok(if is_good {
             ExitCode::SUCCESS
         } else {

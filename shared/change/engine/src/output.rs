@@ -162,17 +162,5 @@ pub fn format_table(printer: Printer, table: &Table) -> String {
         };
         return Vec::from_iter(table.rows.iter().map(sentence)).join("\n");
     }
-    let rows = || std::iter::once(&header).chain(&table.rows);
-    let mut widths = vec![0_usize; header.len()];
-    for row in rows() {
-        for (cell, width) in row.iter().zip(&mut widths) {
-            *width = cell.chars().count().max(*width);
-        }
-    }
-    let padded = |row: &Vec<String>| {
-        let cells = row.iter().zip(&widths);
-        let cells = cells.map(|(cell, width)| format!("{cell:width$}  "));
-        cells.collect::<String>().trim_end().to_owned()
-    };
-    Vec::from_iter(rows().map(padded)).join("\n")
+    base::table::draw(&[], 2, std::iter::once(&header).chain(&table.rows))
 }

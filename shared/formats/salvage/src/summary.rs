@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use base::human::pluralize;
+use base::table::{Align, draw};
 use etcd_files::format::resource_of;
 use serde::{Deserialize, Serialize};
 
@@ -147,8 +148,9 @@ impl Summary {
 
     pub fn table(&self) -> Vec<String> {
         let rows = self.resources.iter();
-        let rows = rows.map(|row| format!("{:>8}  {}", row.keys, row.resource));
-        (std::iter::once(format!("{:>8}  RESOURCE", "KEYS")).chain(rows)).collect()
+        let rows = rows.map(|row| [row.keys.to_string(), row.resource.clone()]);
+        let rows = std::iter::once(["KEYS", "RESOURCE"].map(String::from)).chain(rows);
+        Vec::from_iter(draw(&[Align::Right(8)], 2, rows).lines().map(String::from))
     }
 }
 

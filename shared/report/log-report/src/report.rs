@@ -4,6 +4,7 @@
 
 use std::fmt::Write as _;
 
+use base::table::{Align, draw};
 use diagnosis::report::{Severity, Verdict as ClusterVerdict};
 use diagnosis::rules::grouped;
 use diagnosis::saved::{Conclusion, EtcdctlOutput, SavedState, conclude};
@@ -122,10 +123,8 @@ fn reconcile_with_cluster(log: &mut MemberLog, cluster: &Conclusion) {
 fn conclusion_text(cluster: &Conclusion, unread: &[String]) -> String {
     let summary = wrap(&cluster.summary, "  ");
     let mut out = format!("cluster: {}\n{summary}\n", cluster.verdict);
-    let names = cluster.members.iter().map(|member| &member.name);
-    if let Some(width) = names.map(|name| name.chars().count()).max() {
-        out.push('\n');
-        for member in &cluster.members {
+    if !cluster.members.is_empty() {
+        let rows = cluster.members.iter().map(|member| {
             let id = member
                 .id
                 .map_or_else(|| "(ID unknown)".to_owned(), |id| id.to_string());
@@ -135,9 +134,10 @@ fn conclusion_text(cluster: &Conclusion, unread: &[String]) -> String {
             } else {
                 " (not a voting member)"
             };
-            let (name, detail) = (&member.name, &member.detail);
-            let _ = writeln!(out, "  {name:width$}  {id:16}  {detail}{role}");
-        }
+            let detail = format!("{}{role}", member.detail);
+            [String::new(), member.name.clone(), id, detail]
+        });
+        let _ = writeln!(out, "\n{}", draw(&[0, 0, 16].map(Align::Left), 2, rows));
     }
     for group in grouped(&cluster.findings) {
         let finding = group.merged();

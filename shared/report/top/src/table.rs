@@ -2,10 +2,11 @@
 
 //! Tables that shorten their names to fit the terminal, and bars.
 
+use base::table::{Align, draw};
 use base::terminal::printable;
 use cli::output::Style;
 
-const GAP: &str = "  ";
+const GAP: usize = 2;
 const MAX_CELL_WIDTH: usize = 200;
 const MIN_NAME_WIDTH: usize = 10;
 /// The symbols for current, history, other and free bytes. They differ, so that a bar can be read
@@ -62,10 +63,10 @@ pub(crate) fn table(
     }));
     let total_width = |widths: &[usize]| {
         let shown = widths.iter().filter(|it| **it > 0);
-        shown.map(|it| it + GAP.len()).sum::<usize>()
+        shown.map(|it| it + GAP).sum::<usize>()
     };
     // Narrow the widest name until the table fits. `total_width` also counts a gap after the last column.
-    while width.is_some_and(|width| total_width(&widths) > width + GAP.len()) {
+    while width.is_some_and(|width| total_width(&widths) > width + GAP) {
         let names = (0..columns.len())
             .filter(|index| columns[*index].1 == Column::Name && widths[*index] > MIN_NAME_WIDTH);
         let Some(widest) = names.max_by_key(|index| widths[*index]) else {
@@ -73,19 +74,22 @@ pub(crate) fn table(
         };
         widths[widest] -= 1;
     }
-    let line = |row: &[String]| {
-        let cells = row.iter().zip(columns).zip(&widths);
-        let cells = cells.filter(|(_, width)| **width > 0);
-        let cells = cells.map(|((cell, (_, kind)), &width)| match kind {
-            Column::Name => format!("{:width$}", shorten(&printable(cell), width)),
-            Column::Number | Column::Bar(_) => format!("{cell:>width$}"),
-        });
-        Vec::from_iter(cells).join(GAP).trim_end().to_owned()
-    };
+    let shown = || (0..columns.len()).filter(|index| widths[*index] > 0);
+    let alignments = Vec::from_iter(shown().map(|index| match columns[index].1 {
+        Column::Name => Align::Left(widths[index]),
+        Column::Number | Column::Bar(_) => Align::Right(widths[index]),
+    }));
     let titles = Vec::from_iter(columns.iter().map(|it| it.0.to_uppercase()));
-    let heading = (!rows.is_empty()).then(|| Style::Heading.paint(line(&titles)));
-    let body = rows.iter().map(|row| line(row));
-    heading.into_iter().chain(body).collect()
+    let cells = std::iter::once(&titles).chain(rows).map(|row| {
+        Vec::from_iter(shown().map(|index| match columns[index].1 {
+            Column::Name => shorten(&printable(&row[index]), widths[index]),
+            Column::Number | Column::Bar(_) => row[index].clone(),
+        }))
+    });
+    let text = draw(&alignments, GAP, cells);
+    let mut lines = text.lines().map(str::to_owned);
+    let heading = lines.next().map(|line| Style::Heading.paint(line));
+    heading.into_iter().chain(lines).collect()
 }
 
 fn labelled_row(columns: &[(&str, Column)], row: &[String]) -> String {

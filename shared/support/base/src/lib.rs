@@ -9,6 +9,7 @@ pub mod retry;
 pub mod shell;
 pub mod stamp;
 pub mod stop_flag;
+pub mod table;
 pub mod terminal;
 pub mod url;
 pub mod wrap;

@@ -4,6 +4,8 @@
 
 use std::fmt::Write as _;
 
+use base::table::{Align, draw};
+
 use crate::catalogue::{Catalogue, Signature, TextKind};
 
 const WRAP_COLUMNS: usize = 88;
@@ -48,10 +50,9 @@ pub fn explain_list(catalogue: &Catalogue) -> String {
     let mut out = String::new();
     for (_, group) in catalogue.groups() {
         let _ = writeln!(out, "{}. {}", group.letter, group.title);
-        for signature in &group.signatures {
-            let (id, severity) = (&signature.id, signature.severity.name());
-            let _ = writeln!(out, "  {id:width$}  {severity:8}  {}", signature.title);
-        }
+        let rows = group.signatures.iter();
+        let rows = rows.map(|it| ["", &it.id, it.severity.name(), &it.title]);
+        let _ = writeln!(out, "{}", draw(&[0, width, 8].map(Align::Left), 2, rows));
     }
     out
 }
