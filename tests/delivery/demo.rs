@@ -2,11 +2,11 @@
 
 //! `cargo xtask demo`, the first command of a new user.
 
-use lab::{Lab, LabSpec};
+use lab::{Lab, LabSpec, Output};
 
-use crate::support::{Answer, Stranger, programs};
+use crate::support::{Stranger, programs};
 
-fn demo(args: &[&str]) -> Answer {
+fn demo(args: &[&str]) -> Output {
     let from = programs().display().to_string();
     Stranger::new()
         .xtask(&[&["demo", "--from", &from], args].concat())
@@ -57,10 +57,7 @@ fn on_loopback_it_finds_the_same_cause() {
         &answer.stdout,
         &["DEGRADED", "etcd-health logs", "db-multiref"],
     );
-    assert!(
-        answer.stderr.contains("The repair step needs root"),
-        "{answer:?}"
-    );
+    answer.assert_stderr("The repair step needs root");
 }
 
 /// Removes the lab of this name, also after a failure.

@@ -13,7 +13,7 @@ fn kubectl_and_docker_run_what_was_installed_and_call_it_by_their_names() {
 
     let list = stranger.run("kubectl", &["plugin", "list"]).good();
     for name in ["kubectl-etcd_health", "kubectl-etcd_replace"] {
-        assert!(list.stdout.contains(name), "{list:?}");
+        list.assert_stdout(name);
     }
     assert!(!list.stderr.contains("warning"), "{list:?}");
 
@@ -23,35 +23,29 @@ fn kubectl_and_docker_run_what_was_installed_and_call_it_by_their_names() {
         ("etcd-replace", "kubectl-etcd_replace"),
     ] {
         let help = stranger.run("kubectl", &[plugin, "--help"]).good();
-        assert!(
-            help.stdout.contains(&format!("Usage: kubectl {plugin}")),
-            "{help:?}"
-        );
+        help.assert_stdout(&format!("Usage: kubectl {plugin}"));
         assert!(!help.stdout.contains(file), "{help:?}");
         let by_name = format!("exec -a {file} {}", prefix.join("bin").join(file).display());
         let help = stranger
             .run("bash", &["-c", &format!("{by_name} --help")])
             .good();
-        assert!(help.stdout.contains(&format!("Usage: {file}")), "{help:?}");
+        help.assert_stdout(&format!("Usage: {file}"));
         assert!(
             !help.stdout.contains(&format!("kubectl {plugin}")),
             "{help:?}"
         );
         // A dash instead of the underscore would answer to three words.
         let wrong = stranger.run("kubectl", &[&plugin.replace('-', " "), "--help"]);
-        assert_ne!(wrong.code, 0, "{wrong:?}");
+        assert_ne!(wrong.code, Some(0), "{wrong:?}");
     }
 
     let help = stranger.run("docker", &["inspectrun", "--help"]).good();
-    assert!(help.stdout.contains("Usage: docker inspectrun"), "{help:?}");
+    help.assert_stdout("Usage: docker inspectrun");
     let help = stranger.run("docker", &["--help"]).good();
-    assert!(help.stdout.contains("inspectrun"), "{help:?}");
+    help.assert_stdout("inspectrun");
     assert!(!help.stdout.contains("Invalid Plugins"), "{help:?}");
     let help = stranger.run("docker-inspect-run", &["--help"]).good();
-    assert!(
-        help.stdout.contains("Usage: docker-inspect-run"),
-        "{help:?}"
-    );
+    help.assert_stdout("Usage: docker-inspect-run");
 
     let page = prefix.join("share/man/man1/kubectl-etcd-replace-node.1");
     assert!(
@@ -66,13 +60,9 @@ fn an_error_names_the_program_as_it_was_called() {
     let mut stranger = Stranger::new();
     stranger.install();
     let through = stranger.run("kubectl", &["etcd-replace", "nod"]);
-    assert_eq!(through.code, 2);
-    assert!(
-        through.stderr.contains("Usage: kubectl etcd-replace"),
-        "{through:?}"
-    );
+    through.assert_exit(2, &["Usage: kubectl etcd-replace"]);
     let direct = stranger.run("bash", &["-c", "kubectl-etcd_replace resume"]);
-    assert_eq!(direct.code, 2);
+    direct.assert_exit(2, &[]);
     assert!(!direct.stderr.contains("kubectl etcd-"), "{direct:?}");
 }
 
@@ -91,12 +81,7 @@ fn it_installs_again_over_itself_and_over_nothing_of_others() {
         "--from",
         &crate::support::programs().display().to_string(),
     ]);
-    assert_ne!(refused.code, 0, "{refused:?}");
-    assert!(
-        refused
-            .stderr
-            .contains("already exists and is not this plugin's completion helper"),
-        "{refused:?}"
-    );
+    assert_ne!(refused.code, Some(0), "{refused:?}");
+    refused.assert_stderr("already exists and is not this plugin's completion helper");
     assert_eq!(fs::read_to_string(helper).expect("kept"), "mine");
 }

@@ -6,7 +6,9 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 
-use crate::support::{Answer, Stranger, XTASK, dist, programs};
+use lab::Output;
+
+use crate::support::{Stranger, XTASK, dist, programs};
 
 const STAND_IN: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -16,15 +18,12 @@ const STAND_IN: &str = concat!(
 fn works(stranger: &Stranger) {
     for name in ["etcd-health", "etcd-replace", "docker-inspect-run"] {
         let help = stranger.run("kubectl", &[name, "--help"]).good();
-        assert!(
-            help.stdout.contains(&format!("Usage: kubectl {name}")),
-            "{help:?}"
-        );
+        help.assert_stdout(&format!("Usage: kubectl {name}"));
         assert!(
             help.stdout.contains(&format!("\n  kubectl {name}")),
             "the examples call it so, too: {help:?}"
         );
-        let answer: Answer = stranger
+        let answer: Output = stranger
             .run("kubectl", &["__complete", name, "--hel"])
             .good();
         let offered = answer
@@ -46,15 +45,10 @@ fn one_command_installs_and_reinstalls_through_krew() {
         command
             .args(["install", "--krew", "--from"])
             .arg(programs());
-        Answer::of(command.output().expect("xtask runs"))
+        Output::of(&mut command)
     };
     let without_krew = install();
-    assert_eq!(without_krew.code, 1, "{without_krew:?}");
-    assert!(
-        without_krew
-            .stderr
-            .contains("install kubectl and krew first")
-    );
+    without_krew.assert_exit(1, &["install kubectl and krew first"]);
 
     let krew = std::env::var_os("KREW").unwrap_or_else(|| STAND_IN.into());
     symlink(krew, stranger.file("tools/kubectl-krew")).expect("a link");

@@ -4,7 +4,9 @@
 
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
+use std::process::Command;
+
+use lab::Output;
 
 pub const XTASK: &str = env!("CARGO_BIN_EXE_xtask");
 
@@ -24,31 +26,6 @@ pub fn programs() -> PathBuf {
         );
     }
     folder
-}
-
-/// What a program did.
-#[derive(Debug)]
-pub struct Answer {
-    pub code: i32,
-    pub stdout: String,
-    pub stderr: String,
-}
-
-impl Answer {
-    pub fn of(output: Output) -> Self {
-        Self {
-            code: output.status.code().unwrap_or(-1),
-            stdout: String::from_utf8_lossy(&output.stdout).into_owned(),
-            stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
-        }
-    }
-
-    /// The same, which must have gone well.
-    #[track_caller]
-    pub fn good(self) -> Self {
-        assert_eq!(self.code, 0, "{self:?}");
-        self
-    }
 }
 
 /// A stranger: a home of their own, nothing of this machine's user in the environment.
@@ -102,21 +79,17 @@ impl Stranger {
 
     /// Runs a program found on the stranger's PATH.
     #[track_caller]
-    pub fn run(&self, program: &str, args: &[&str]) -> Answer {
+    pub fn run(&self, program: &str, args: &[&str]) -> Output {
         // A relative name would be looked up on the PATH of the tests.
         let found = which::which_in(program, Some(self.path()), "/").expect("it is on PATH");
-        Answer::of(self.command(found).args(args).output().expect("it runs"))
+        Output::of(self.command(found).args(args))
     }
 
     /// Runs `cargo xtask` with the developer's own environment for it.
     #[track_caller]
-    pub fn xtask(&self, args: &[&str]) -> Answer {
-        let output = Command::new(XTASK)
-            .args(args)
-            .env("DOCKER_CONFIG", self.file(".docker"))
-            .output()
-            .expect("xtask runs");
-        Answer::of(output)
+    pub fn xtask(&self, args: &[&str]) -> Output {
+        let mut xtask = Command::new(XTASK);
+        Output::of(xtask.args(args).env("DOCKER_CONFIG", self.file(".docker")))
     }
 
     /// Installs everything beneath `local`, as `cargo xtask install` does, and puts it on PATH.
@@ -150,10 +123,7 @@ pub fn dist() -> PathBuf {
 pub fn dist_into(folder: &Path) {
     let from = programs().display().to_string();
     let out = folder.display().to_string();
-    let output = Command::new(XTASK)
-        .args(["dist", "--from", &from, "--out", &out])
-        .args(["--repository", "https://example.com/kubectl-etcd"])
-        .output()
-        .expect("xtask runs");
-    Answer::of(output).good();
+    let mut xtask = Command::new(XTASK);
+    xtask.args(["dist", "--from", &from, "--out", &out]);
+    Output::of(xtask.args(["--repository", "https://example.com/kubectl-etcd"])).good();
 }

@@ -6,7 +6,7 @@ use crate::lab::{Output, command, sid, tool, tool_with_input};
 
 /// One error line that says `what`, nothing on stdout, nothing of the program's inside.
 fn refused(out: &Output, code: i32, what: &str) {
-    assert_eq!(out.code, Some(code), "{}", out.stderr);
+    out.assert_exit(code, &[]);
     assert_eq!(out.stdout, "");
     let errors: Vec<&str> = out
         .stderr
@@ -23,7 +23,7 @@ fn refused(out: &Output, code: i32, what: &str) {
 }
 
 fn host(address: &str) -> Output {
-    Output::of(command().args(["--host", address, "web"]).output().unwrap())
+    Output::of(command().args(["--host", address, "web"]))
 }
 
 #[test]
@@ -58,7 +58,7 @@ fn a_socket_without_permission() {
         .args(["--host", &engine.host(), "web"])
         .output()
         .unwrap();
-    refused(&Output::of(out), 1, "no permission");
+    refused(&Output::from(out), 1, "no permission");
 }
 
 /// The program where another user can run it.
@@ -114,12 +114,7 @@ fn text_that_is_no_inspect_output() {
     ] {
         refused(&tool_with_input(&["-"], input), 1, what);
     }
-    let missing = Output::of(
-        command()
-            .args(["--file", "/no/such.json"])
-            .output()
-            .unwrap(),
-    );
+    let missing = Output::of(command().args(["--file", "/no/such.json"]));
     refused(&missing, 2, "/no/such.json");
     // Wrong types in the checked fields are refused. Elsewhere they must not cause a panic.
     let odd = r#"[{"Id":"a","Name":7,"Config":{"Env":{},"Cmd":"x","Labels":[]},"HostConfig":{"Memory":"x","Binds":[1],"PortBindings":[],"Mounts":[{"BindOptions":3}],"RestartPolicy":[]},"NetworkSettings":{"Networks":[]}}]"#;
@@ -130,13 +125,13 @@ fn text_that_is_no_inspect_output() {
     );
     let odd = r#"[{"Id":"a","Name":7,"Config":{},"HostConfig":{"Mounts":[{"BindOptions":3}]},"NetworkSettings":{"Networks":[]}}]"#;
     let out = tool_with_input(&["-"], odd);
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
+    out.assert_exit(0, &[]);
     assert!(out.stdout.starts_with("docker run"), "{}", out.stdout);
 }
 
 #[test]
 fn command_lines_that_make_no_sense() {
-    let run = |words: &[&str]| Output::of(command().args(words).output().unwrap());
+    let run = |words: &[&str]| Output::of(command().args(words));
     for words in [
         &["--set-env", "novalue", "--file", "/dev/null"][..],
         &["--output", "xml", "web"],

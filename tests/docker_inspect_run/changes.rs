@@ -57,7 +57,7 @@ fn one_argument_is_changed_and_said() {
                 &name,
             ],
         );
-        assert_eq!(out.code, Some(0), "{}", out.stderr);
+        out.assert_exit(0, &[]);
         for said in [
             "--initial-cluster-state=new -> --initial-cluster-state=existing",
             "ETCD_INITIAL_CLUSTER_STATE=new -> ETCD_INITIAL_CLUSTER_STATE=existing",
@@ -138,7 +138,7 @@ fn a_change_that_matches_nothing_is_an_error() {
             "{}",
             out.stderr
         );
-        assert!(out.stderr.contains("nothing to change"), "{}", out.stderr);
+        out.assert_stderr("nothing to change");
     }
     engine.remove(&name);
 }
@@ -170,14 +170,14 @@ fn secrets_are_masked_in_every_format() {
     let name = etcd(engine, "secret");
     for format in ["shell", "argv", "compose", "json"] {
         let out = tool(engine, &["--redact", "-o", format, &name]);
-        assert_eq!(out.code, Some(0), "{}", out.stderr);
+        out.assert_exit(0, &[]);
         assert!(
             !out.stdout.contains("hunter2") && !out.stderr.contains("hunter2"),
             "{}",
             out.stdout
         );
-        assert!(out.stdout.contains("REDACTED"), "{}", out.stdout);
-        assert!(out.stderr.contains("1 value is redacted"), "{}", out.stderr);
+        out.assert_stdout("REDACTED");
+        out.assert_stderr("1 value is redacted");
     }
     engine.remove(&name);
 }
@@ -187,14 +187,8 @@ fn what_is_said_beside_the_command_shows_no_secret_either() {
     let engine = sid();
     let (name, other) = (etcd(engine, "aside"), etcd(engine, "aside-other"));
     let out = tool(engine, &["--set-env", "DB_PASSWORD=swordfish", &name]);
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
-    assert!(
-        out.stderr
-            .contains("DB_PASSWORD=REDACTED -> DB_PASSWORD=REDACTED"),
-        "{}",
-        out.stderr
-    );
-    assert!(out.stdout.contains("swordfish"), "{}", out.stdout);
+    out.assert_exit(0, &["DB_PASSWORD=REDACTED -> DB_PASSWORD=REDACTED"]);
+    out.assert_stdout("swordfish");
     let words = [
         "--redact",
         "--set-env",
@@ -204,12 +198,7 @@ fn what_is_said_beside_the_command_shows_no_secret_either() {
         &name,
     ];
     let out = tool(engine, &words);
-    assert!(
-        out.stdout
-            .contains("Config.Env[DB_PASSWORD]: \"REDACTED\" -> \"REDACTED\""),
-        "{}",
-        out.stdout
-    );
+    out.assert_stdout("Config.Env[DB_PASSWORD]: \"REDACTED\" -> \"REDACTED\"");
     for text in [&out.stdout, &out.stderr] {
         assert!(
             !text.contains("hunter2") && !text.contains("swordfish"),

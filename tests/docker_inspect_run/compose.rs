@@ -277,12 +277,8 @@ fn what_compose_cannot_say_is_named() {
             out.stderr
         );
     }
-    assert!(
-        out.stderr.contains("81/tcp") && out.stdout.contains("- \"81/tcp\""),
-        "{}\n{}",
-        out.stderr,
-        out.stdout
-    );
+    out.assert_stderr("81/tcp");
+    out.assert_stdout("- \"81/tcp\"");
     let strict = tool_with_input(&["-o", "compose", "--strict", "-"], &data.to_string());
     assert_eq!((strict.code, strict.stdout.as_str()), (Some(1), ""));
     let dir = tempfile::tempdir().unwrap();

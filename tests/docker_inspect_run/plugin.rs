@@ -15,7 +15,7 @@ fn docker(engine: &Engine, config: &std::path::Path, words: &[&str]) -> Output {
         .env("XDG_CACHE_HOME", config.join("cache"))
         .output()
         .unwrap();
-    Output::of(out)
+    Output::from(out)
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn it_runs_as_dockers_own_subcommand() {
             "{completed}"
         );
         let failed = docker(engine, config.path(), &["inspectrun", "no-such"]);
-        assert_eq!(failed.code, Some(1), "{}", failed.stderr);
+        failed.assert_exit(1, &[]);
     }
 }
 
@@ -70,7 +70,7 @@ fn names_are_completed_also_when_the_engine_does_not_answer() {
             .args(["__complete", "--host", &host, &name[..name.len() - 2]])
             .env("XDG_CACHE_HOME", cache.path())
             .output();
-        Output::of(out.unwrap()).ok().contains(&name)
+        Output::from(out.unwrap()).ok().contains(&name)
     };
     // A busy machine may need more than the moment that it has.
     assert!((0..50).any(|_| completed()));
@@ -80,13 +80,7 @@ fn names_are_completed_also_when_the_engine_does_not_answer() {
 
 #[test]
 fn the_metadata_call_is_what_docker_wants() {
-    let out = Output::of(
-        Command::new(program())
-            .arg("docker-cli-plugin-metadata")
-            .output()
-            .unwrap(),
-    )
-    .ok();
+    let out = Output::of(Command::new(program()).arg("docker-cli-plugin-metadata")).ok();
     let data: serde_json::Value = serde_json::from_str(&out).unwrap();
     assert_eq!(data["SchemaVersion"], "0.1.0");
     assert!(

@@ -12,7 +12,7 @@ fn copied(engine: &Engine, name: &str, expected: &[&str]) -> Vec<String> {
         engine,
         &["--create", "--fresh-volumes", "--name", &copy, name],
     );
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
+    out.assert_exit(0, &[]);
     let warnings = out.warnings();
     for field in expected {
         assert!(
@@ -135,7 +135,7 @@ fn networks_that_one_request_cannot_have_are_named() {
     engine.docker(&["create", "--name", &name, "--network", &first, &image]);
     engine.docker(&["network", "connect", &second, &name]);
     let out = tool(engine, &["-o", "json", &name]);
-    assert_eq!(out.code, Some(0));
+    out.assert_exit(0, &[]);
     let warnings = out.warnings();
     assert!(
         warnings.len() == 1 && warnings[0].contains(&second),
@@ -266,7 +266,7 @@ fn running_containers_too() {
             engine.docker(&words);
             let old = engine.inspect(&name);
             let out = tool(engine, &["--fresh-volumes", "--strict", &name]);
-            assert_eq!(out.code, Some(0), "{}", out.stderr);
+            out.assert_exit(0, &[]);
             engine.remove(&name);
             let ran = run_in_shell(engine, &out.stdout);
             assert_eq!(ran.code, Some(0), "{}\n{}", out.stdout, ran.stderr);
@@ -291,12 +291,7 @@ fn what_only_the_client_knows_is_said_or_given_as_what_it_made() {
     let file = engine.files.dir.join("cid").display().to_string();
     engine.docker(&["create", "--name", &name, "--cidfile", &file, &image]);
     let out = tool(engine, &["--strict", &name]);
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
-    assert!(
-        out.stderr.contains("HostConfig.ContainerIDFile"),
-        "{}",
-        out.stderr
-    );
+    out.assert_exit(0, &["HostConfig.ContainerIDFile"]);
     assert!(!out.stdout.contains("--cidfile"), "{}", out.stdout);
     assert_eq!(
         copied(engine, &name, &[]),

@@ -120,7 +120,7 @@ fn no_string_that_an_engine_took_runs() {
             made.unwrap_or_else(|said| panic!("{} {attack:?}: {said}", engine.name));
             let copy = format!("{name}-copy");
             let out = tool(engine, &["--create", "--name", &copy, &name]);
-            assert_eq!(out.code, Some(0), "{}", out.stderr);
+            out.assert_exit(0, &[]);
             let ran = run_in_shell(engine, &out.stdout);
             assert!(!mark.exists(), "{}", out.stdout);
             // The copy has the strings as they are.

@@ -137,6 +137,6 @@ fn a_field_that_no_option_sets_is_named() {
         );
     }
     let strict = tool_with_input(&["--strict", "-"], &odd.to_string());
-    assert_eq!(strict.code, Some(1));
+    strict.assert_exit(1, &[]);
     assert_eq!(strict.stdout, "");
 }

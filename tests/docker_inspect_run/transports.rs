@@ -8,7 +8,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use lab::{Leash, PATIENCE, until};
+use lab::{Leash, eventually};
 
 use crate::lab::{Output, command, sid};
 
@@ -43,11 +43,10 @@ fn carry(client: TcpStream, server: UnixStream) {
 
 /// Waits until a program listens that was told to.
 fn wait_for(port: u16) {
-    until("a listener", PATIENCE, || {
+    eventually("a listener", || {
         let connected = TcpStream::connect(("127.0.0.1", port));
         connected.map(drop).map_err(|error| error.to_string())
-    })
-    .unwrap();
+    });
 }
 
 fn run(words: &[&str], env: &[(&str, &Path)]) -> Output {
@@ -56,7 +55,7 @@ fn run(words: &[&str], env: &[(&str, &Path)]) -> Output {
     for (name, value) in env {
         command.env(name, value);
     }
-    Output::of(command.output().unwrap())
+    Output::of(&mut command)
 }
 
 #[test]
@@ -94,12 +93,7 @@ fn plain_tcp_and_a_context() {
     .unwrap();
     assert_eq!(run(&[&name], &env).ok(), direct);
     let gone = run(&["--context", "near", &name], &env);
-    assert_eq!(gone.code, Some(2));
-    assert!(
-        gone.stderr.contains("no docker context \"near\""),
-        "{}",
-        gone.stderr
-    );
+    gone.assert_exit(2, &["no docker context \"near\""]);
 }
 
 #[test]
@@ -229,16 +223,7 @@ fn ssh_with_one_session() {
     let unknown = run(&["--host", &address, &name], &env);
     sshd.kill().unwrap();
     sshd.wait().unwrap();
-    assert_eq!(good.code, Some(0), "{}", good.stderr);
-    assert!(
-        good.stdout.contains(&format!("--name {name}")),
-        "{}",
-        good.stdout
-    );
-    assert_eq!(unknown.code, Some(1));
-    assert!(
-        unknown.stderr.contains("Host key verification failed"),
-        "{}",
-        unknown.stderr
-    );
+    good.assert_exit(0, &[]);
+    good.assert_stdout(&format!("--name {name}"));
+    unknown.assert_exit(1, &["Host key verification failed"]);
 }

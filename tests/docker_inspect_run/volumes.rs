@@ -44,7 +44,7 @@ fn keeps_its_volumes(engine: &Engine, name: &str) {
             name,
         ],
     );
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
+    out.assert_exit(0, &[]);
     assert_eq!(mounted(engine, name), old);
     engine.remove(name);
 }
@@ -91,12 +91,8 @@ fn a_path_alone_among_the_binds_is_a_volume() {
             .post(&format!("/containers/create?name={name}"), &body)
             .unwrap();
         let fresh = tool(engine, &["--fresh-volumes", &name]);
-        assert!(
-            fresh.stdout.contains("--volume /alone ") && fresh.stderr.contains("HostConfig.Binds"),
-            "{}\n{}",
-            fresh.stdout,
-            fresh.stderr
-        );
+        fresh.assert_stdout("--volume /alone ");
+        fresh.assert_stderr("HostConfig.Binds");
         engine.start(&name).unwrap();
         keeps_its_volumes(engine, &name);
     }

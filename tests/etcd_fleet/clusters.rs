@@ -4,7 +4,7 @@ use std::thread;
 
 use lab::loopback::{EtcdProcesses, SilentPort, TOKEN, Workstation};
 use lab::setup::EtcdRelease;
-use lab::{OF_THE_MACHINE, Output, PATIENCE, until};
+use lab::{OF_THE_MACHINE, Output, eventually};
 use serde_json::json;
 
 use crate::support::{HEALTH, entry, health, promtool};
@@ -18,7 +18,7 @@ fn cluster_without(killed: usize) -> EtcdProcesses {
     if killed < 2 {
         cluster.wait_healthy().unwrap();
     } else {
-        until("the loss of the leader", PATIENCE, || {
+        eventually("the loss of the leader", || {
             let status = cluster
                 .etcdctl(0)
                 .args(["endpoint", "status"])
@@ -26,8 +26,7 @@ fn cluster_without(killed: usize) -> EtcdProcesses {
                 .unwrap()
                 .stdout;
             status.contains("no leader").then_some(()).ok_or(status)
-        })
-        .unwrap();
+        });
     }
     cluster
 }
@@ -117,7 +116,7 @@ fn the_table_lists_the_worst_first(workstation: &Workstation) {
             .env("PATH", plugins)
             .args(["-c", rows[2][4]]),
     );
-    assert_eq!(pasted.code, Some(4), "{pasted:?}");
+    pasted.assert_exit(4, &[]);
 }
 
 fn json_holds_each_report(workstation: &Workstation) {
@@ -148,7 +147,7 @@ fn json_holds_each_report(workstation: &Workstation) {
 fn promtool_accepts_the_metrics(workstation: &Workstation) {
     let metrics = |selection: &str, code: i32, expected: &[&str]| {
         let output = health(workstation, &[selection, "-oprometheus"]);
-        assert_eq!(output.code, Some(code), "{output:?}");
+        output.assert_exit(code, &[]);
         promtool()
             .args(["check", "metrics"])
             .input(output.stdout.clone())
@@ -212,7 +211,7 @@ fn one_cluster_is_never_reported_under_another_name() {
         .add_cluster("typo", &json!({ "endpionts": silent.url }))
         .unwrap();
     let output = health(&workstation, &["--all-contexts", "-ojson"]);
-    assert_eq!(output.code, Some(1), "{output:?}");
+    output.assert_exit(1, &[]);
     assert_eq!(
         entry(&output, "eu:prod")["error"]["id"],
         "settings-ambiguous"
@@ -240,6 +239,6 @@ fn one_cluster_is_never_reported_under_another_name() {
             (Some(2), ""),
             "{output:?}"
         );
-        assert!(output.stderr.contains(flag), "{output:?}");
+        output.assert_stderr(flag);
     }
 }

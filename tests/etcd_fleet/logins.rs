@@ -5,7 +5,7 @@
 use std::fs;
 
 use lab::loopback::{RENEWED_ID_TOKEN, SilentPort, TOKEN, Workstation};
-use lab::{Leash, Output, PATIENCE, Run, until};
+use lab::{Output, Running, eventually};
 use serde_json::{Value, json};
 
 use crate::support::{HEALTH, entry, health};
@@ -29,22 +29,19 @@ fn plugin(script: &str, mode: &str) -> Value {
 
 fn hanging_process(workstation: &Workstation) -> String {
     let read = || fs::read_to_string(workstation.path("pid")).map_err(|error| error.to_string());
-    until("the start of the plugin", PATIENCE, read)
-        .unwrap()
+    eventually("the start of the plugin", read)
         .trim()
         .to_owned()
 }
 
 fn assert_ends(pid: &str) {
-    until(
+    eventually(
         "the end of the plugin's child",
-        PATIENCE,
         || match fs::read_to_string(format!("/proc/{pid}/stat")) {
             Ok(stat) if !stat.contains(") Z") => Err(stat),
             _ => Ok(()),
         },
-    )
-    .unwrap();
+    );
 }
 
 #[test]
@@ -121,17 +118,11 @@ fn an_interrupted_run_ends_its_plugins_and_starts_no_further_check() {
     let mut workstation = Workstation::new().unwrap();
     add(&mut workstation, "first", &plugin(HANG, "Never"));
     add(&mut workstation, "second", &plugin(LOG_IN, "Never"));
-    let child = workstation
-        .command(HEALTH)
-        .args(["--all-contexts", "--concurrency=1"])
-        .spawn();
-    let mut child = Leash::from(child.unwrap());
+    let args = ["--all-contexts", "--concurrency=1"];
+    let running = Running::start(workstation.command(HEALTH).args(args));
     let plugin = hanging_process(&workstation);
-    Run::new("kill")
-        .args(["-INT", &child.id().to_string()])
-        .ok()
-        .unwrap();
-    assert_eq!(child.wait().unwrap().code(), Some(1));
+    running.signal("INT");
+    running.end().assert_exit(1, &[]);
     assert_ends(&plugin);
     assert!(!workstation.path("calls").exists());
 }
@@ -148,7 +139,7 @@ fn a_plugin_that_kuberc_forbids_is_not_run() {
         .unwrap();
     for selection in ["--context=prod", "--all-contexts"] {
         let output = health(&workstation, &[selection]);
-        assert_eq!(output.code, Some(1), "{output:?}");
+        output.assert_exit(1, &[]);
         assert!(
             format!("{output:?}").contains("does not allow"),
             "{output:?}"
@@ -190,16 +181,12 @@ fn an_expired_oidc_token_is_renewed_and_saved() {
         )
     };
     let without_kubectl = run();
-    assert_eq!(without_kubectl.code, Some(1));
-    assert!(
-        without_kubectl.stdout.contains("OIDC token has expired"),
-        "{without_kubectl:?}"
-    );
+    without_kubectl.assert_exit(1, &[]);
+    without_kubectl.assert_stdout("OIDC token has expired");
 
     std::os::unix::fs::symlink(lab::setup::kubectl().unwrap(), workstation.path("kubectl"))
         .unwrap();
-    let output = run();
-    assert_eq!(output.code, Some(0), "{output:?}");
+    run().good();
     let saved = fs::read_to_string(workstation.path(".kube/config")).unwrap();
     assert_eq!(saved.matches(RENEWED_ID_TOKEN).count(), 2, "{saved}");
     assert_eq!(saved.matches("rotated").count(), 2, "{saved}");

@@ -2,11 +2,11 @@
 
 //! Which way is taken, and what each way tells.
 
-use crate::support::{Run, docker_flags, endpoint_flags, lab_to_look_at};
+use crate::support::{Run, lab_to_look_at};
 
 fn via(run: Run) -> String {
     let answer = run.args(["-o", "json", "--fail-on", "quorum-lost"]).run();
-    assert_eq!(answer.code, 0, "{answer:?}");
+    answer.assert_exit(0, &[]);
     answer.json()["observation"]["access"]["via"]
         .as_str()
         .unwrap_or_default()
@@ -22,11 +22,11 @@ fn an_exported_endpoint_never_wins_over_an_explicit_flag() {
             .env("ETCDCTL_CACERT", "/nonexistent")
     };
     assert_eq!(
-        via(elsewhere(Run::new()).args(docker_flags(&lab))),
+        via(elsewhere(Run::new()).args(lab.docker_flags())),
         "docker"
     );
     assert_eq!(
-        via(elsewhere(Run::new()).args(endpoint_flags(&lab))),
+        via(elsewhere(Run::new()).args(lab.endpoint_flags())),
         "endpoints"
     );
 }
@@ -45,7 +45,7 @@ fn the_environment_is_etcdctls() {
 #[test]
 fn one_endpoint_is_enough_for_all_members() {
     let lab = lab_to_look_at();
-    let mut flags = endpoint_flags(&lab);
+    let mut flags = lab.endpoint_flags();
     flags[1] = lab.node(0).client_url();
     let answer = Run::new().args(flags).args(["-o", "name"]).run();
     assert_eq!(
@@ -103,7 +103,7 @@ fn a_file_per_context_keeps_the_engines() {
         .at_home(home.path())
         .env("KUBECONFIG", lab.kubeconfig())
         .run();
-    assert_eq!(answer.code, 2, "{answer:?}");
+    answer.assert_exit(2, &[]);
     assert!(
         answer.stderr.contains("lab.yaml"),
         "the file at fault is named: {answer:?}"
@@ -117,7 +117,7 @@ fn kubernetes_alone_tells_the_addresses_and_says_what_is_missing() {
     let answer = Run::new()
         .args(["--kubeconfig", &kubeconfig, "-o", "json"])
         .run();
-    assert_eq!(answer.code, 1, "{answer:?}");
+    answer.assert_exit(1, &[]);
     let report = answer.json();
     assert_eq!(report["observation"]["access"]["via"], "api");
     assert_eq!(
@@ -134,7 +134,7 @@ fn kubernetes_alone_tells_the_addresses_and_says_what_is_missing() {
     );
 
     // With certificates the same way gives the whole report.
-    let certificates = endpoint_flags(&lab).split_off(2);
+    let certificates = lab.endpoint_flags().split_off(2);
     let run = Run::new()
         .args(["--kubeconfig", &kubeconfig])
         .args(certificates);
@@ -145,11 +145,10 @@ fn kubernetes_alone_tells_the_addresses_and_says_what_is_missing() {
 fn the_topology_cache_holds_no_secret() {
     let lab = lab_to_look_at();
     let run = Run::new()
-        .args(docker_flags(&lab))
+        .args(lab.docker_flags())
         .args(["--fail-on", "quorum-lost"]);
     let kept = tempfile::tempdir().expect("a folder");
-    let answer = run.at_home(kept.path()).run();
-    assert_eq!(answer.code, 0, "{answer:?}");
+    run.at_home(kept.path()).run().good();
     let folder = kept.path().join(".cache/kubectl-etcd/topology");
     let files: Vec<_> = std::fs::read_dir(&folder)
         .expect("the cache")

@@ -6,11 +6,13 @@ use std::io::{Read as _, Write as _};
 use std::net::TcpListener;
 use std::path::Path;
 
-use crate::support::{Answer, Run, endpoint_flags, lab_to_look_at};
+use lab::Output;
+
+use crate::support::{Run, lab_to_look_at};
 
 /// One error line, the value in it, a hint, and nothing on stdout.
-fn complains(answer: &Answer, code: i32, value: &str, hint: &str) {
-    assert_eq!(answer.code, code, "{answer:?}");
+fn complains(answer: &Output, code: i32, value: &str, hint: &str) {
+    answer.assert_exit(code, &[]);
     assert_eq!(answer.stdout, "", "{answer:?}");
     let errors = answer
         .stderr
@@ -74,8 +76,7 @@ fn a_kubeconfig_that_is_missing_or_broken() {
 fn endpoints_that_are_none() {
     for (text, named) in [("ftp://a:1", "ftp://a:1"), ("https://", "https://")] {
         let answer = Run::new().args(["--endpoints", text]).run();
-        assert_eq!(answer.code, 2, "{answer:?}");
-        assert!(answer.stderr.contains(named), "{answer:?}");
+        answer.assert_exit(2, &[named]);
     }
 }
 
@@ -125,7 +126,7 @@ fn certificate_files_that_cannot_be_used() {
     ];
     for (flags, named) in cases {
         let answer = Run::new().args(base).args(flags).run();
-        assert_eq!(answer.code, 2, "{flags:?} {answer:?}");
+        assert_eq!(answer.code, Some(2), "{flags:?} {answer:?}");
         assert!(answer.stderr.starts_with("error: "), "{answer:?}");
         assert!(
             answer.stderr.contains(named),
@@ -152,8 +153,7 @@ fn a_bad_duration() {
             "soon",
         ])
         .run();
-    assert_eq!(answer.code, 2, "{answer:?}");
-    assert!(answer.stderr.contains("soon"), "{answer:?}");
+    answer.assert_exit(2, &["soon"]);
     let answer = Run::new()
         .args(["--endpoints", "https://127.0.0.1:1"])
         .env("ETCDCTL_DIAL_TIMEOUT", "soon")
@@ -162,8 +162,8 @@ fn a_bad_duration() {
 }
 
 /// The findings of a run that could tell nothing.
-fn could_not_tell(answer: &Answer, id: &str, named: &str) {
-    assert_eq!(answer.code, 1, "{answer:?}");
+fn could_not_tell(answer: &Output, id: &str, named: &str) {
+    answer.assert_exit(1, &[]);
     let report = answer.json();
     assert_eq!(report["verdict"], "unknown");
     assert_eq!(report["findings"][0]["id"], id, "{}", report["findings"]);
@@ -177,12 +177,8 @@ fn a_refused_endpoint_and_one_that_does_not_answer() {
     let answer = Run::new()
         .args(["--endpoints", "http://127.0.0.1:1", "-o", "json"])
         .run();
-    assert_eq!(answer.code, 1, "{answer:?}");
-    assert!(
-        answer.stdout.contains("127.0.0.1:1 refused the connection"),
-        "{}",
-        answer.stdout
-    );
+    answer.assert_exit(1, &[]);
+    answer.assert_stdout("127.0.0.1:1 refused the connection");
 
     // It accepts and never says a word.
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
@@ -191,12 +187,8 @@ fn a_refused_endpoint_and_one_that_does_not_answer() {
         .args(["--endpoints", &format!("http://{address}"), "-o", "json"])
         .args(["--dial-timeout", "500ms", "--command-timeout", "500ms"])
         .run();
-    assert_eq!(answer.code, 1, "{answer:?}");
-    assert!(
-        answer.stdout.contains("did not answer"),
-        "{}",
-        answer.stdout
-    );
+    answer.assert_exit(1, &[]);
+    answer.assert_stdout("did not answer");
 }
 
 #[test]
@@ -228,7 +220,7 @@ fn http_and_https_mixed_up() {
 
     let server = http_server("{\"etcdserver\":\"3.5.0\"}");
     let tls = format!("https://{server}");
-    let mut flags = endpoint_flags(&lab);
+    let mut flags = lab.endpoint_flags();
     flags[1] = tls;
     let answer = Run::new().args(flags).args(["-o", "json"]).run();
     could_not_tell(&answer, "access-plain-http", "plain HTTP, not TLS");
@@ -275,10 +267,9 @@ fn engines_that_cannot_be_used() {
     let ps = format!("docker -H tcp://{server} ps");
     complains(&answer, 1, &server.to_string(), &ps);
     let answer = Run::new().args(["--docker-host", "gopher://x"]).run();
-    assert_eq!(answer.code, 2, "{answer:?}");
+    answer.assert_exit(2, &[]);
     let answer = Run::new().args(["--docker-context", "nope"]).run();
-    assert_eq!(answer.code, 2, "{answer:?}");
-    assert!(answer.stderr.contains("nope"), "{answer:?}");
+    answer.assert_exit(2, &["nope"]);
 }
 
 #[test]
@@ -318,7 +309,7 @@ fn a_managed_cluster_shows_no_etcd() {
         "no etcd was found through the Kubernetes API",
         "--endpoints",
     );
-    assert!(answer.stderr.contains("managed"), "{answer:?}");
+    answer.assert_stderr("managed");
 }
 
 /// A small HTTP server that answers every request with one JSON page; it lives as long as the test

@@ -4,8 +4,6 @@
 
 use std::path::Path;
 
-use crate::support::{Answer, PLUGIN, Run};
-
 const KUBECONFIG: &str = "apiVersion: v1
 kind: Config
 current-context: prod
@@ -37,11 +35,11 @@ fn stand() -> tempfile::TempDir {
         .path_first(path)
         .args(["completion", "install"])
         .run();
-    assert_eq!(installed.code, 0, "{installed:?}");
+    installed.assert_exit(0, &[]);
     folder
 }
 
-fn run(folder: &Path, program: impl AsRef<Path>, args: &[&str]) -> Answer {
+fn run(folder: &Path, program: impl AsRef<Path>, args: &[&str]) -> Output {
     Run::with(program)
         .path_first(folder)
         .at_home(folder)
@@ -55,7 +53,7 @@ fn through_kubectl(folder: &Path, words: &[&str]) -> Vec<String> {
     let kubectl = lab::setup::kubectl().expect("a kubectl");
     let args = [&["__complete", "etcd-health"], words].concat();
     let answer = run(folder, kubectl, &args);
-    assert_eq!(answer.code, 0, "{answer:?}");
+    answer.assert_exit(0, &[]);
     answer.stdout.lines().map(str::to_owned).collect()
 }
 
@@ -124,7 +122,7 @@ fn nothing_that_is_wrong_reaches_the_prompt() {
         &["nonsense", "--context="],
     ] {
         let answer = run(stand.path(), &broken, words);
-        assert_eq!(answer.code, 0, "{answer:?}");
+        answer.assert_exit(0, &[]);
         assert_eq!(answer.stderr, "", "{answer:?}");
         let directive = answer.stdout.lines().last().unwrap_or_default();
         assert!(directive.starts_with(':'), "{answer:?}");
@@ -136,7 +134,7 @@ fn the_helper_is_installed_again_but_replaces_no_file_of_others() {
     let stand = stand();
     let program = stand.path().join("kubectl-etcd_health");
     let again = run(stand.path(), &program, &["completion", "install"]);
-    assert_eq!(again.code, 0, "{again:?}");
+    again.assert_exit(0, &[]);
     let helper = stand.path().join("kubectl_complete-etcd_health");
     assert_eq!(
         std::fs::read_link(&helper).expect("a link"),
@@ -145,7 +143,7 @@ fn the_helper_is_installed_again_but_replaces_no_file_of_others() {
     std::fs::remove_file(&helper).expect("removed");
     std::fs::write(&helper, "mine").expect("a file");
     let refused = run(stand.path(), &program, &["completion", "install"]);
-    assert_eq!(refused.code, 2, "{refused:?}");
+    refused.assert_exit(2, &[]);
     assert_eq!(std::fs::read_to_string(&helper).expect("kept"), "mine");
 }
 

@@ -2,9 +2,9 @@
 
 //! A check waits for an election, unless too few voters are left to hold one.
 
+use lab::eventually;
 use lab::loopback::EtcdProcesses;
 use lab::setup::EtcdRelease;
-use lab::{PATIENCE, until};
 use serde_json::Value;
 
 use crate::support::Run;
@@ -27,12 +27,11 @@ fn an_election_is_not_a_lost_quorum() {
             .run()
     };
     let wait_for_no_leader = |etcd: &EtcdProcesses| {
-        until("the loss of the leader", PATIENCE, || {
+        eventually("the loss of the leader", || {
             let status = etcd.etcdctl(0).args(["endpoint", "status", "-wjson"]).ok();
             let status = status.map_err(|error| error.to_string())?;
             status.contains("no leader").then_some(()).ok_or(status)
-        })
-        .unwrap();
+        });
     };
 
     // While one voter is paused, the election that the first member has begun cannot end.
@@ -43,12 +42,11 @@ fn an_election_is_not_a_lost_quorum() {
     let answer = std::thread::scope(|scope| {
         let answer = scope.spawn(check);
         // The check dials the others once it has seen that the first member has no leader.
-        until("a connection to the paused voter", PATIENCE, || {
+        eventually("a connection to the paused voter", || {
             let list = lab::Run::new("ss").args(["-Htnp", "dst", &paused]).ok();
             let list = list.map_err(|error| error.to_string())?;
             list.contains("kubectl-etcd").then_some(()).ok_or(list)
-        })
-        .unwrap();
+        });
         etcd.signal(1, "CONT").unwrap();
         answer.join().unwrap()
     });
@@ -60,5 +58,5 @@ fn an_election_is_not_a_lost_quorum() {
     wait_for_no_leader(&etcd);
     let answer = check();
     assert_eq!(answer.json()["verdict"], "quorum-lost", "{answer:?}");
-    assert!(answer.stdout.contains(GAVE_UP), "{answer:?}");
+    answer.assert_stdout(GAVE_UP);
 }

@@ -2,11 +2,9 @@
 
 //! The incident: one member of three crash-loops on a page that is referenced twice.
 
-use lab::Lab;
+use lab::{Lab, Output};
 
-use crate::support::{
-    Answer, PLUGIN, Run, break_second, docker_flags, endpoint_flags, findings, lab,
-};
+use crate::support::{PLUGIN, Run, break_second, findings, lab};
 
 /// The member that is broken: the second node's.
 const BROKEN: &str = "etcd-n2";
@@ -16,8 +14,8 @@ fn break_it(lab: &Lab) {
 }
 
 /// What every way must say where it can read the container.
-fn says_the_incident(answer: &Answer, lab: &Lab) {
-    assert_eq!(answer.code, 4, "{answer:?}");
+fn says_the_incident(answer: &Output, lab: &Lab) {
+    answer.assert_exit(4, &[]);
     let report = answer.json();
     assert_eq!(report["verdict"], "degraded");
     assert_eq!(report["quorum"]["tolerance"], 0);
@@ -51,7 +49,7 @@ fn it_is_named_from_docker_alone() {
     let lab = lab();
     break_it(&lab);
     let answer = Run::new()
-        .args(docker_flags(&lab))
+        .args(lab.docker_flags())
         .args(["--read-db", "-o", "json"])
         .run();
     says_the_incident(&answer, &lab);
@@ -75,7 +73,7 @@ fn it_is_named_from_docker_alone() {
 fn it_is_named_from_flags_and_engines() {
     let lab = lab();
     break_it(&lab);
-    let flags = endpoint_flags(&lab).into_iter().chain(docker_flags(&lab));
+    let flags = lab.endpoint_flags().into_iter().chain(lab.docker_flags());
     let answer = Run::new().args(flags).args(["-o", "json"]).run();
     says_the_incident(&answer, &lab);
     assert_eq!(answer.json()["observation"]["access"]["via"], "endpoints");
@@ -88,10 +86,10 @@ fn from_flags_alone_the_member_is_down_and_the_verdict_degraded() {
     // From outside a crash loop looks like this, but for the moments in which it starts.
     lab.node(1).stop_etcd().expect("it stops");
     let answer = Run::new()
-        .args(endpoint_flags(&lab))
+        .args(lab.endpoint_flags())
         .args(["-o", "json"])
         .run();
-    assert_eq!(answer.code, 4, "{answer:?}");
+    answer.assert_exit(4, &[]);
     let report = answer.json();
     let (id, _, subject) = findings(&report).into_iter().next().expect("a finding");
     assert_eq!((id.as_str(), subject.as_str()), ("member-refused", BROKEN));
@@ -127,8 +125,7 @@ fn it_is_named_with_the_api_server_stopped() {
         .args(pattern)
         .args(["--fail-on", "degraded"]);
     let kept = tempfile::tempdir().expect("a folder");
-    let answer = first.at_home(kept.path()).run();
-    assert_eq!(answer.code, 0, "{answer:?}");
+    first.at_home(kept.path()).run().good();
 
     break_it(&lab);
     lab.stop_api().expect("the API server stops");
@@ -162,9 +159,9 @@ fn kubectl_runs_it_and_the_table_can_be_read() {
     let answer = Run::with(kubectl)
         .path_first(plugins)
         .args(["etcd-health"])
-        .args(docker_flags(&lab))
+        .args(lab.docker_flags())
         .run();
-    assert_eq!(answer.code, 4, "{answer:?}");
+    answer.assert_exit(4, &[]);
     let first = answer.stdout.lines().next().unwrap_or_default();
     assert!(
         first.starts_with("DEGRADED  1 of 3 members is down (etcd-n2)"),
@@ -176,14 +173,8 @@ fn kubectl_runs_it_and_the_table_can_be_read() {
         .find(|line| line.starts_with(BROKEN))
         .unwrap_or_default();
     assert!(row.contains("CRASH LOOP"), "{}", answer.stdout);
-    assert!(answer.stdout.contains("[db-multiref]"), "{}", answer.stdout);
-    assert!(
-        answer
-            .stdout
-            .contains("$ kubectl etcd-replace node etcd-n2"),
-        "{}",
-        answer.stdout
-    );
+    answer.assert_stdout("[db-multiref]");
+    answer.assert_stdout("$ kubectl etcd-replace node etcd-n2");
     assert!(
         !answer.stdout.contains('\u{1b}'),
         "no colour without a terminal"
@@ -195,12 +186,12 @@ fn kubectl_runs_it_and_the_table_can_be_read() {
 fn fits_a_narrow_terminal(lab: &Lab) {
     let plugin = format!(
         "stty cols 80 rows 24; exec {PLUGIN} {} 2>/dev/null",
-        docker_flags(lab).join(" ")
+        lab.docker_flags().join(" ")
     );
     let answer = Run::with("script")
         .args(["--quiet", "--return", "--command", &plugin, "/dev/null"])
         .run();
-    assert_eq!(answer.code, 4, "{answer:?}");
+    answer.assert_exit(4, &[]);
     let text = &answer.stdout;
     assert!(text.contains("[db-multiref]"), "{text}");
     for line in text.lines().map(str::trim_end) {

@@ -47,7 +47,7 @@ fn a_unit_that_is_down_is_explained_by_its_journal() {
         home.path(),
         &["-o", "json", "--fail-on", "degraded"],
     );
-    assert_eq!(healthy.code, 0, "{healthy:?}");
+    healthy.assert_exit(0, &[]);
 
     break_second(&lab, "multiref");
     node.stop_service("engine").expect("the engine ends");
@@ -68,7 +68,7 @@ fn a_unit_that_is_down_is_explained_by_its_journal() {
         .args([PLUGIN, "--via", "local", "-o", "json"])
         .at_home(home.path())
         .run();
-    assert_eq!(answer.code, 4, "{answer:?}");
+    answer.assert_exit(4, &[]);
     let report = answer.json();
     let top = &report["findings"][0];
     assert_eq!(top["id"], "db-multiref", "{:?}", findings(&report));

@@ -4,13 +4,13 @@
 
 use std::path::Path;
 
-use lab::Lab;
+use lab::{Lab, Output};
 use serde_json::Value;
 
-use crate::support::{Answer, PLUGIN, Run, break_second, findings, lab, lab_to_look_at};
+use crate::support::{PLUGIN, Run, break_second, findings, lab, lab_to_look_at};
 
 /// Runs the plugin inside a node, with caches kept in a folder.
-pub fn on_node(lab: &Lab, node: usize, home: &Path, args: &[&str]) -> Answer {
+pub fn on_node(lab: &Lab, node: usize, home: &Path, args: &[&str]) -> Output {
     let pid = lab.node(node).init_pid().expect("the node runs");
     Run::with("nsenter")
         .args([
@@ -47,7 +47,7 @@ fn the_files_and_the_engine_of_a_node_are_enough() {
         home.path(),
         &["-o", "json", "--fail-on", "degraded"],
     );
-    assert_eq!(answer.code, 0, "{answer:?}");
+    answer.assert_exit(0, &[]);
     let report = answer.json();
     assert_eq!(report["observation"]["access"]["via"], "local");
     assert_eq!(
@@ -66,12 +66,12 @@ fn a_node_whose_etcd_and_engine_are_dead_still_tells_why_and_names_the_others() 
     let home = tempfile::tempdir().expect("a folder");
     let args = ["--via", "local", "-o", "json"];
     let answer = on_node(&lab, 1, home.path(), &args);
-    assert!([0, 3].contains(&answer.code), "{answer:?}");
+    assert!(matches!(answer.code, Some(0 | 3)), "{answer:?}");
 
     break_second(&lab, "multiref");
     lab.node(1).stop_service("engine").expect("the engine ends");
     let answer = on_node(&lab, 1, home.path(), &args);
-    assert_eq!(answer.code, 4, "{answer:?}");
+    answer.assert_exit(4, &[]);
     let report = answer.json();
     assert_eq!(
         states(&report),

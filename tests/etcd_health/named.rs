@@ -4,17 +4,15 @@
 
 use lab::fault::Fault;
 use lab::loopback::SilentPort;
-use lab::{PATIENCE, until};
+use lab::{Output, eventually};
 
-use crate::support::{
-    Answer, PLUGIN, Run, docker_flags, endpoint_flags, findings, lab, lab_to_look_at,
-};
+use crate::support::{PLUGIN, Run, findings, lab, lab_to_look_at};
 
 const DEGRADED: i32 = 4;
 const REFUSED: i32 = 3;
 
 /// The names of the subjects of the findings about an address that is not listed.
-fn not_listed(answer: &Answer) -> Vec<String> {
+fn not_listed(answer: &Output) -> Vec<String> {
     let findings = findings(&answer.json()).into_iter();
     let findings = findings.filter(|(id, ..)| id == "address-not-listed");
     findings.map(|(_, _, name)| name).collect()
@@ -31,18 +29,17 @@ fn a_wiped_member_that_runs_alone_does_not_hide_the_others() {
     stopped.stop_etcd().unwrap();
     restarted.stop_etcd().unwrap();
     restarted.start_etcd().unwrap();
-    until("the wiped member's first read", PATIENCE, || {
+    eventually("the wiped member's first read", || {
         let read = lab.etcdctl_on([wiped]).args(["get", "health"]).ok();
         read.map_err(|error| error.to_string())
-    })
-    .unwrap();
+    });
     let run = || Run::new().env("ETCDCTL_COMMAND_TIMEOUT", "5s");
     let json = ["-o", "json"];
 
-    let mut endpoints = endpoint_flags(&lab);
+    let mut endpoints = lab.endpoint_flags();
     endpoints[1] = format!("{},{}", wiped.client_url(), restarted.client_url());
     let text = run().args(&endpoints).run();
-    assert_eq!(text.code, DEGRADED, "{text:?}");
+    text.assert_exit(DEGRADED, &[]);
     for phrase in [
         &restarted.client_url(),
         "[address-not-listed]",
@@ -63,9 +60,8 @@ fn a_wiped_member_that_runs_alone_does_not_hide_the_others() {
     );
     let replace = Run::with(replace.unwrap()).env("ETCDCTL_COMMAND_TIMEOUT", "5s");
     let replace = replace.args(["node", &restarted.member_name(), "--yes"]);
-    let answer = replace.args(docker_flags(&lab)).run();
-    assert_eq!(answer.code, REFUSED, "{answer:?}");
-    assert!(answer.stderr.contains("more-data-than-here"), "{answer:?}");
+    let answer = replace.args(lab.docker_flags()).run();
+    answer.assert_exit(REFUSED, &["more-data-than-here"]);
     assert!(restarted.data_dir().join("member/snap/db").exists());
     assert_eq!(lab.member_list(0).unwrap().len(), 1);
 
@@ -74,7 +70,7 @@ fn a_wiped_member_that_runs_alone_does_not_hide_the_others() {
     let nodes = [wiped, stopped].map(|node| format!("--ssh=root@{}", node.address));
     let over_ssh = run().path_first(&lab.ssh().wrapper_folder);
     let answer = over_ssh.args(nodes).args(json).run();
-    assert_eq!(answer.code, DEGRADED, "{answer:?}");
+    answer.assert_exit(DEGRADED, &[]);
     assert_eq!(
         not_listed(&answer),
         [format!("ssh://root@{}", stopped.address)]
@@ -87,11 +83,11 @@ fn an_address_beside_a_healthy_cluster_is_reported_unless_it_answers_as_a_member
     let silent = SilentPort::open().unwrap();
     let directory = tempfile::tempdir().unwrap();
     let engine = format!("unix://{}/docker.sock", directory.path().display());
-    let mut flags = endpoint_flags(&lab);
+    let mut flags = lab.endpoint_flags();
     flags[1] += &format!(",{}", silent.url);
-    let run = Run::new().args(flags).args(docker_flags(&lab));
+    let run = Run::new().args(flags).args(lab.docker_flags());
     let answer = run.args(["--docker-host", &engine, "-o", "json"]).run();
-    assert_ne!(answer.code, 0, "{answer:?}");
+    assert_ne!(answer.code, Some(0), "{answer:?}");
     let port = silent.url.trim_start_matches("https://");
     assert_eq!(not_listed(&answer), [port, &engine]);
 

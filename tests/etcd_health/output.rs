@@ -6,13 +6,13 @@ use std::process::{Command, Stdio};
 
 use lab::Leash;
 
-use crate::support::{PLUGIN, Run, break_second, endpoint_flags, lab, lab_to_look_at};
+use crate::support::{PLUGIN, Run, break_second, lab, lab_to_look_at};
 
 #[test]
 fn json_and_yaml_are_whole_documents_of_one_schema() {
     let lab = lab_to_look_at();
     let json = Run::new()
-        .args(endpoint_flags(&lab))
+        .args(lab.endpoint_flags())
         .args(["-o", "json"])
         .run();
     assert_eq!(json.json()["schema"], "kubectl-etcd/report/v1");
@@ -29,24 +29,20 @@ fn json_and_yaml_are_whole_documents_of_one_schema() {
         "ids are hex text"
     );
     let yaml = Run::new()
-        .args(endpoint_flags(&lab))
+        .args(lab.endpoint_flags())
         .args(["-o", "yaml"])
         .run();
-    assert!(
-        yaml.stdout.contains("schema: kubectl-etcd/report/v1"),
-        "{}",
-        yaml.stdout
-    );
+    yaml.assert_stdout("schema: kubectl-etcd/report/v1");
 }
 
 #[test]
 fn the_table_has_kubectls_look() {
     let lab = lab_to_look_at();
     let answer = Run::new()
-        .args(endpoint_flags(&lab))
+        .args(lab.endpoint_flags())
         .args(["--fail-on", "degraded"])
         .run();
-    assert_eq!(answer.code, 0, "{answer:?}");
+    answer.assert_exit(0, &[]);
     let header = answer
         .stdout
         .lines()
@@ -74,7 +70,7 @@ fn the_table_has_kubectls_look() {
         "no trailing blanks"
     );
     let bare = Run::new()
-        .args(endpoint_flags(&lab))
+        .args(lab.endpoint_flags())
         .args(["--no-headers"])
         .run();
     assert!(
@@ -83,10 +79,10 @@ fn the_table_has_kubectls_look() {
         bare.stdout
     );
     let wide = Run::new()
-        .args(endpoint_flags(&lab))
+        .args(lab.endpoint_flags())
         .args(["-o", "wide"])
         .run();
-    assert!(wide.stdout.contains("HASHKV"), "{}", wide.stdout);
+    wide.assert_stdout("HASHKV");
 }
 
 #[test]
@@ -95,14 +91,8 @@ fn help_names_the_command_as_kubectl_runs_it() {
     let plugins = std::path::Path::new(PLUGIN).parent().expect("a folder");
     let plugin = || Run::new().path_first(plugins);
     let answer = plugin().args(["--help"]).run();
-    assert_eq!(answer.code, 0);
-    assert!(
-        answer
-            .stdout
-            .contains("Usage: kubectl etcd-health [OPTIONS]"),
-        "{}",
-        answer.stdout
-    );
+    answer.assert_exit(0, &[]);
+    answer.assert_stdout("Usage: kubectl etcd-health [OPTIONS]");
     assert!(
         answer.stdout.contains("4 degraded"),
         "the exit codes are listed"
@@ -111,7 +101,7 @@ fn help_names_the_command_as_kubectl_runs_it() {
         assert!(answer.stdout.contains(command), "{command} is not listed");
         let help = plugin().args([command, "--help"]).run();
         let usage = format!("Usage: kubectl etcd-health {command}");
-        assert!(help.stdout.contains(&usage), "{}", help.stdout);
+        help.assert_stdout(&usage);
     }
     let version = plugin().args(["--version"]).run();
     assert!(
@@ -133,9 +123,9 @@ fn help_names_the_command_as_kubectl_runs_it() {
 #[test]
 fn a_wrong_flag_is_a_usage_error() {
     let answer = Run::new().args(["--no-such-flag"]).run();
-    assert_eq!(answer.code, 2);
+    answer.assert_exit(2, &[]);
     assert_eq!(answer.stdout, "");
-    assert!(answer.stderr.contains("--no-such-flag"), "{answer:?}");
+    answer.assert_stderr("--no-such-flag");
 }
 
 #[test]
@@ -145,8 +135,8 @@ fn a_log_is_diagnosed_without_a_cluster() {
         "/../../tests/fixtures/logs/3.4.23/multiref.log"
     );
     let answer = Run::new().args(["logs", log]).run();
-    assert_eq!(answer.code, 4, "{answer:?}");
-    assert!(answer.stdout.contains("db-multiref"), "{}", answer.stdout);
+    answer.assert_exit(4, &[]);
+    answer.assert_stdout("db-multiref");
     let json = Run::new().args(["logs", log, "-o", "json"]).run();
     assert_eq!(json.json()["cause"]["id"], "db-multiref");
 
@@ -159,22 +149,20 @@ fn a_log_is_diagnosed_without_a_cluster() {
     assert_eq!(child.wait().expect("it ends").code(), Some(4));
 
     let missing = Run::new().args(["logs", "/nonexistent.log"]).run();
-    assert_eq!(missing.code, 1, "{missing:?}");
-    assert!(missing.stderr.contains("/nonexistent.log"), "{missing:?}");
+    missing.assert_exit(1, &["/nonexistent.log"]);
     let empty = tempfile::tempdir().expect("a directory");
     let folder = Run::new()
         .args(["logs", &empty.path().to_string_lossy()])
         .run();
-    assert_eq!(folder.code, 1, "{folder:?}");
-    let binary = Run::new().args(["logs", PLUGIN]).run();
-    assert_eq!(binary.code, 1, "{binary:?}");
+    folder.assert_exit(1, &[]);
+    Run::new().args(["logs", PLUGIN]).run().assert_exit(1, &[]);
 }
 
 #[test]
 fn explain_knows_findings_and_signatures() {
     for id in ["db-multiref", "quorum-lost"] {
         let answer = Run::new().args(["explain", id]).run();
-        assert_eq!(answer.code, 0);
+        answer.assert_exit(0, &[]);
         assert!(
             answer.stdout.starts_with(&format!("{id}: ")),
             "{}",
@@ -184,8 +172,7 @@ fn explain_knows_findings_and_signatures() {
     let list = Run::new().args(["explain", "--list"]).run();
     assert!(list.stdout.lines().count() > 150, "{}", list.stdout);
     let unknown = Run::new().args(["explain", "multiref"]).run();
-    assert_eq!(unknown.code, 2);
-    assert!(unknown.stderr.contains("db-multiref"), "{unknown:?}");
+    unknown.assert_exit(2, &["db-multiref"]);
 }
 
 #[test]
@@ -194,7 +181,7 @@ fn watch_redraws_and_marks_what_changed() {
     let lab = lab();
     let home = tempfile::tempdir().expect("a folder");
     let child = Command::new(PLUGIN)
-        .args(endpoint_flags(&lab))
+        .args(lab.endpoint_flags())
         .args(["--watch=3"])
         .env("HOME", home.path())
         .stdout(Stdio::piped())

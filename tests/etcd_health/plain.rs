@@ -2,18 +2,18 @@
 
 //! `--plain`: what a screen reader reads aloud.
 
-use crate::support::{Run, endpoint_flags, lab_to_look_at};
+use crate::support::{Run, lab_to_look_at};
 
 #[test]
 fn every_fact_is_a_sentence_without_columns_or_colour() {
     let lab = lab_to_look_at();
     let answer = Run::new()
-        .args(endpoint_flags(&lab))
+        .args(lab.endpoint_flags())
         .args(["--plain", "--fail-on", "degraded"])
         // Whoever forces colour for all programs still gets none here.
         .env("CLICOLOR_FORCE", "1")
         .run();
-    assert_eq!(answer.code, 0, "{answer:?}");
+    answer.assert_exit(0, &[]);
     let lines: Vec<&str> = answer.stdout.lines().collect();
     assert!(lines[0].starts_with("Verdict: "), "{}", answer.stdout);
     for member in ["etcd-n1", "etcd-n2", "etcd-n3"] {

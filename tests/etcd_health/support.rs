@@ -5,8 +5,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use lab::fault::Fault;
-use lab::{Lab, LabSpec, SharedLab};
+use lab::{Lab, LabSpec, Output, SharedLab, User};
 use serde_json::Value;
 
 /// The built plugin.
@@ -26,15 +25,14 @@ pub fn lab_to_look_at() -> SharedLab {
 
 /// Breaks the second node; the others have a leader then, where they still can.
 pub fn break_second(lab: &Lab, fault: &str) {
-    let fault = Fault::named(fault).expect("the kit has it");
-    lab.break_(fault, 1).expect("the fault is applied");
+    lab.inject(fault, 1);
 }
 
 /// One run of the plugin: nothing of the caller's environment names a cluster, and caches and
 /// settings are in a folder of the run's own.
 pub struct Run {
     command: Command,
-    _home: tempfile::TempDir,
+    _user: User,
 }
 
 impl Run {
@@ -43,15 +41,11 @@ impl Run {
     }
 
     pub fn with(program: impl AsRef<Path>) -> Self {
-        let home = tempfile::tempdir().expect("a temporary folder");
-        let mut command = lab::user_command(program.as_ref(), home.path());
         // A busy test machine needs longer for a log-in by ssh than the tool gives a dead node.
-        command
-            .env("ETCDCTL_DIAL_TIMEOUT", "5s")
-            .env("ETCDCTL_COMMAND_TIMEOUT", "15s");
+        let user = User::default().timeouts("5s", "15s");
         Self {
-            command,
-            _home: home,
+            command: user.command(program.as_ref()),
+            _user: user,
         }
     }
 
@@ -83,43 +77,9 @@ impl Run {
         self
     }
 
-    pub fn run(mut self) -> Answer {
-        let lab::Output {
-            code,
-            stdout,
-            stderr,
-        } = lab::Output::of(&mut self.command);
-        Answer {
-            code: code.unwrap_or(-1),
-            stdout,
-            stderr,
-        }
+    pub fn run(mut self) -> Output {
+        Output::of(&mut self.command)
     }
-}
-
-/// What came back.
-#[derive(Debug)]
-pub struct Answer {
-    pub code: i32,
-    pub stdout: String,
-    pub stderr: String,
-}
-
-impl Answer {
-    pub fn json(&self) -> Value {
-        serde_json::from_str(&self.stdout)
-            .unwrap_or_else(|error| panic!("no JSON on stdout ({error}):\n{self:?}"))
-    }
-}
-
-/// The flags for the lab's endpoints and certificates.
-pub fn endpoint_flags(lab: &Lab) -> Vec<String> {
-    lab.endpoint_flags()
-}
-
-/// The flags for the lab's engines, one a node.
-pub fn docker_flags(lab: &Lab) -> Vec<String> {
-    lab.docker_flags()
 }
 
 /// Ids of the findings about a subject's name, worst first.

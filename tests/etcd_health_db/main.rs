@@ -6,10 +6,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output};
 
+use lab::{Output, User};
 use serde_json::Value;
 
+const HEALTH: &str = env!("CARGO_BIN_EXE_kubectl-etcd_health");
 const PAGE_BYTES: usize = 4096;
 
 fn fixture(name: &str) -> PathBuf {
@@ -19,21 +20,13 @@ fn fixture(name: &str) -> PathBuf {
 }
 
 fn run(path: &Path, more: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_kubectl-etcd_health"))
-        .arg("db")
-        .arg(path)
-        .args(more)
-        .output()
-        .unwrap()
+    let user = User::default();
+    Output::of(user.command(HEALTH).arg("db").arg(path).args(more))
 }
 
 fn json(path: &Path) -> (Value, i32) {
     let done = run(path, &["-o", "json"]);
-    let text = String::from_utf8(done.stdout).unwrap();
-    (
-        serde_json::from_str(&text).unwrap(),
-        done.status.code().unwrap(),
-    )
+    (done.json(), done.code.unwrap())
 }
 
 /// A broken copy of a fixture.
@@ -101,8 +94,8 @@ fn a_page_lost_is_told_with_place_meaning_and_etcd_s_words() {
         bytes[page * PAGE_BYTES..(page + 1) * PAGE_BYTES].fill(0);
     });
     let done = run(&path, &[]);
-    assert_eq!(done.status.code(), Some(4));
-    let text = String::from_utf8(done.stdout).unwrap();
+    done.assert_exit(4, &[]);
+    let text = done.stdout;
     for expected in [
         format!("page {page}, offset {}", page * PAGE_BYTES),
         "bucket \"key\"".to_owned(),
@@ -146,14 +139,14 @@ fn one_lost_head_is_a_warning() {
 #[test]
 fn a_revision_compacted_away_is_not_comparable() {
     let done = run(&fixture("etcd-3.5.1-db"), &["--rev", "5"]);
-    assert_eq!(done.status.code(), Some(0));
-    let text = String::from_utf8(done.stdout).unwrap();
+    done.assert_exit(0, &[]);
+    let text = done.stdout;
     assert!(text.contains("not comparable"), "{text}");
     assert!(text.contains("20 to 33"), "{text}");
     // The keys are still those of the newest revision.
     assert!(text.contains("29 keys, "), "{text}");
     let done = run(&fixture("etcd-3.5.1-db"), &["--rev", "25"]);
-    let text = String::from_utf8(done.stdout).unwrap();
+    let text = done.stdout;
     assert!(text.contains(" keys at revision 25, "), "{text}");
 }
 
@@ -161,8 +154,8 @@ fn a_revision_compacted_away_is_not_comparable() {
 fn the_hash_after_a_compaction_of_the_members_can_be_had() {
     let hash = |more: &[&str]| {
         let done = run(&fixture("etcd-3.5.1-db"), more);
-        assert_eq!(done.status.code(), Some(0));
-        let text = String::from_utf8(done.stdout).unwrap();
+        done.assert_exit(0, &[]);
+        let text = done.stdout;
         let line = text.lines().find(|line| line.contains("hashkv"));
         line.unwrap().trim().to_owned()
     };
@@ -179,7 +172,7 @@ fn the_hash_after_a_compaction_of_the_members_can_be_had() {
 #[test]
 fn a_sound_database_says_how_to_restore_from_it() {
     let done = run(&fixture("etcd-3.5.1-db"), &[]);
-    let text = String::from_utf8(done.stdout).unwrap();
+    let text = done.stdout;
     assert!(text.contains("this file can be restored"), "{text}");
     let command = "\n      etcdutl snapshot restore FILE --skip-hash-check --data-dir NEW\n";
     assert!(text.contains(command), "{text}");
@@ -196,8 +189,8 @@ fn what_is_not_of_etcd_is_refused_in_one_sentence() {
         (Path::new("/no/such/file"), 1, "no such file or directory"),
     ] {
         let done = run(path, &[]);
-        let error = String::from_utf8(done.stderr).unwrap();
-        assert_eq!(done.status.code(), Some(code), "{error}");
+        let error = done.stderr;
+        assert_eq!(done.code, Some(code), "{error}");
         assert!(error.contains(says), "{error}");
         assert!(done.stdout.is_empty());
     }
@@ -246,12 +239,9 @@ fn a_rejected_argument_is_quoted_without_its_password() {
         "--ssh=",
         "--endpoints=",
     ] {
-        let mut health = Command::new(env!("CARGO_BIN_EXE_kubectl-etcd_health"));
-        let output = health
-            .arg(format!("{flag}bad://me:s3cret,s3cret@127.0.0.1:1"))
-            .output()
-            .unwrap();
-        assert_eq!(output.status.code(), Some(2), "{output:?}");
+        let argument = format!("{flag}bad://me:s3cret,s3cret@127.0.0.1:1");
+        let output = Output::of(User::default().command(HEALTH).arg(argument));
+        output.assert_exit(2, &[]);
         assert!(!format!("{output:?}").contains("s3cret"), "{output:?}");
     }
 }

@@ -135,14 +135,14 @@ fn a_running_cluster_and_a_snapshot_say_what_they_cannot_show() {
     let etcd = Etcd::start(RELEASE, &directory.path().join("data"), &[]);
     let endpoint = format!("--endpoints=http://127.0.0.1:{}", etcd.port);
     let output = health(&[&endpoint, "--upgrade-to", "3.6"]);
-    assert_eq!(output.code, Some(4), "{output:?}");
+    output.assert_exit(4, &[]);
     for expected in [
         "blocker: etcd 3.5.16 on m1 is too old",
         "3.5.32",
         "not checked: the flags of m1",
         "not checked: v2 content",
     ] {
-        assert!(output.stdout.contains(expected), "{output:?}");
+        output.assert_stdout(expected);
     }
     for wrong in [
         ["--upgrade-to", "3.9"],
@@ -155,9 +155,6 @@ fn a_running_cluster_and_a_snapshot_say_what_they_cannot_show() {
     let snapshot = directory.path().join("snapshot.db");
     etcd.save_snapshot(&snapshot);
     let output = health(&["db", snapshot.to_str().unwrap(), "--upgrade-to", "3.6"]);
-    assert_eq!(output.code, Some(1), "{output:?}");
-    assert!(
-        output.stdout.contains("not a complete data directory"),
-        "{output:?}"
-    );
+    output.assert_exit(1, &[]);
+    output.assert_stdout("not a complete data directory");
 }

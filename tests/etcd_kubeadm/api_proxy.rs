@@ -66,7 +66,7 @@ impl ApiProxy {
         when: When,
         act: impl Fn() + Send + Sync + 'static,
     ) -> Self {
-        let folder = stand.home.path();
+        let folder = stand.user.home.path();
         let log = folder.join("kubectl-proxy");
         let kubectl = stand.lab.kubectl().unwrap();
         // Else it lets no command into a pod.

@@ -7,10 +7,10 @@
 
 use std::path::Path;
 
-use lab::{PATIENCE, until};
+use lab::{PATIENCE, health_binary, until};
 use serde_json::{Value, json};
 
-use crate::stand::{Stand, health, served};
+use crate::stand::{Stand, served};
 
 const MANIFEST: &str = include_str!("../../plugins/kubectl-etcd-health/deploy/cronjob.yaml");
 
@@ -53,7 +53,7 @@ pub fn succeeds(stand: &Stand) {
     let libraries = ["/lib", "/lib64"].map(|path| (Path::new(path), path));
     let paths = libraries
         .into_iter()
-        .chain([(health(), "/kubectl-etcd_health")]);
+        .chain([(health_binary(), "/kubectl-etcd_health")]);
     let (mut volumes, mut mounts) = (Vec::new(), Vec::new());
     for (index, (from, to)) in paths.filter(|(from, _)| from.exists()).enumerate() {
         let name = format!("host-{index}");

@@ -17,13 +17,13 @@ pub fn an_edit_after_planning_is_refused(stand: &Stand) {
     let manifest = stand.manifest(1);
     let name = stand.name(1);
     let members = stand.lab.member_list(0).unwrap();
-    let mut child = stand.run_until(&["node", &name, "--yes"], "\"step\":\"lock\"");
+    let child = stand.run_until(&["node", &name, "--yes"], "\"step\":\"lock\"");
     let edited = fs::read_to_string(&manifest)
         .unwrap()
         .replace("    - --name=", "    - --max-wals=7\n    - --name=");
     put(&edited, &manifest);
-    let code = child.wait().unwrap().code();
-    let said = fs::read_to_string(stand.home.path().join("said")).unwrap();
+    let ended = child.end();
+    let (code, said) = (ended.code, ended.stderr);
     assert_eq!(code, Some(3), "{said}");
     assert!(said.contains("(manifest-edited)"), "{said}");
     assert!(said.contains("lock: done, and undone"), "{said}");
@@ -45,12 +45,12 @@ pub fn a_manifest_that_reappears_stops_the_run(stand: &Stand) {
         .node(1)
         .host_path("/etc/kubernetes/kubectl-etcd/etcd.yaml.stopped");
     let old = fs::read_to_string(&kept).unwrap();
-    let mut child = stand.run_until(&["resume"], r#""step":"remove""#);
+    let child = stand.run_until(&["resume"], r#""step":"remove""#);
     // A configuration manager puts its file back; another word tells it from the one set aside.
     let theirs = old.replace("metadata:\n", "metadata:\n  generateName: theirs\n");
     put(&theirs, &manifest);
-    let code = child.wait().unwrap().code();
-    let said = fs::read_to_string(stand.home.path().join("said")).unwrap();
+    let ended = child.end();
+    let (code, said) = (ended.code, ended.stderr);
     assert_ne!(code, Some(0), "{said}");
     assert!(said.contains("someone has put a manifest into"), "{said}");
     assert!(said.contains("resume"), "{said}");
@@ -62,8 +62,7 @@ pub fn a_manifest_that_reappears_stops_the_run(stand: &Stand) {
 
     // Which of the two is right is not for the tool to say.
     let output = stand.replace(&["resume"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("(manifest-edited)"), "{output:?}");
+    output.assert_exit(3, &["(manifest-edited)"]);
     are_both_there();
 
     fs::remove_file(&manifest).unwrap();
@@ -98,18 +97,13 @@ pub fn duplicate_names_are_refused(stand: &Stand) {
     let addresses = [1, 2].map(|node| stand.lab.node(node).address.to_string());
 
     let output = stand.replace(&["node", &name, "--yes"]);
-    assert_eq!(output.code, Some(2), "{output:?}");
-    assert!(
-        output.stderr.contains("names more than one member"),
-        "{output:?}"
-    );
+    output.assert_exit(2, &["names more than one member"]);
     for address in &addresses {
-        assert!(output.stderr.contains(address), "{output:?}");
+        output.assert_stderr(address);
     }
     // However it is named, and whoever is meant.
     let output = stand.replace(&["node", &addresses[0], "--yes"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("(duplicate-names)"), "{output:?}");
+    output.assert_exit(3, &["(duplicate-names)"]);
     assert_eq!(before, stand.picture(0, 1));
     stand.assert_no_helpers();
     put(&text, &manifest);

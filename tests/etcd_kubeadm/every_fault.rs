@@ -63,7 +63,7 @@ pub fn all() {
 
 fn named(fault: &str) -> Stand {
     let stand = Stand::for_helper_pods(1);
-    stand.lab.break_(Fault::named(fault).unwrap(), 1).unwrap();
+    stand.lab.inject(fault, 1);
     stand.wait_served();
     let (code, report) = stand.health(&[]);
     let found = report["findings"].as_array().unwrap();

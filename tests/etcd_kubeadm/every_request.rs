@@ -6,10 +6,8 @@
 //! CI takes some of them; `cargo xtask soak kubeadm-requests` every one.
 
 use std::fs;
-use std::path::Path;
-use std::process::{ExitStatus, Stdio};
 
-use lab::{Killer, Leash, Scenarios};
+use lab::{Killer, Output, Running, Scenarios};
 
 use crate::api_proxy::{ApiProxy, When, Which};
 use crate::stand::{REPLACE, Stand};
@@ -35,19 +33,18 @@ fn killed_around(which: Which, when: When, prefers_rollback: bool) -> (Stand, Ca
     let manifest = fs::read_to_string(stand.manifest(TARGET)).unwrap();
     let members = stand.members();
 
-    let (status, requests) = kill_at(&stand, which, when);
+    let (ended, requests) = kill_at(&stand, which, when);
     let name = stand.name(TARGET);
     let words = ["node", &name, "--yes"];
     let point = format!("{point}: {:?}", requests.last());
     eprintln!("{point}");
-    if status.code() == Some(0) {
+    if ended.code == Some(0) {
         eprintln!("all requests: {requests:#?}");
         return (stand, Came::NotSoFar);
     }
-    let said = fs::read_to_string(stand.home.path().join("said")).unwrap();
-    assert_eq!(status.code(), None, "it was killed: {point}: {said}");
+    assert_eq!(ended.code, None, "it was killed: {point}: {ended:?}");
 
-    let journal = stand.journal();
+    let journal = stand.user.journal();
     let mut came = Came::Resumed;
     if !journal.contains("\"event\":\"begun\"") {
         // Nothing was begun: there is nothing to resume, and it begins anew.
@@ -104,23 +101,18 @@ pub fn all() {
     every_request(When::After);
 }
 
-/// Starts a replacement and kills it at a request. Returns its exit status and its requests.
-pub fn kill_at(stand: &Stand, which: Which, when: When) -> (ExitStatus, Vec<String>) {
+/// Starts a replacement and kills it at a request. Returns its output and its requests.
+pub fn kill_at(stand: &Stand, which: Which, when: When) -> (Output, Vec<String>) {
     let killer = Killer::default();
     let hand = killer.clone();
     let proxy = ApiProxy::start(stand, which, when, move || hand.kill());
     let name = stand.name(TARGET);
     let words = ["node", &name, "--yes"];
-    let mut command = stand.command(Path::new(REPLACE), &proxy.kubeconfig, &words);
-    let said = stand.home.path().join("said");
-    let child = command
-        .stdout(Stdio::null())
-        .stderr(fs::File::create(&said).unwrap())
-        .spawn();
-    let mut child = Leash::from(child.unwrap());
-    killer.aim(&child);
-    let status = child.wait().unwrap();
+    let mut command = stand.command(REPLACE, &proxy.kubeconfig, &words);
+    let running = Running::start(&mut command);
+    killer.aim(&running.child);
+    let ended = running.end();
     let requests = proxy.requests();
     drop(proxy);
-    (status, requests)
+    (ended, requests)
 }

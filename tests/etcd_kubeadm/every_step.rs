@@ -2,13 +2,13 @@
 //! Stopped in every step, by kill -9 and by Ctrl-C, through the API and on the node; then resumed.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-use lab::Node;
+use lab::{Node, Output};
 
 use crate::long_run::{Scenario, run_all};
-use crate::stand::{Output, REPLACE, Stand, run};
+use crate::stand::{REPLACE, Stand};
 
 /// Where the tool runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,16 +55,18 @@ fn stopped_in_each_step(stops: &[Stop]) -> Stand {
     let mut code = None;
     for (step, (from, signal)) in lab::STEPS.iter().zip(&mut turns) {
         let mark = format!(r#""event":"step","step":"{step}""#);
-        let mut child = stand.start_until(&mut command(&stand, from, words), &mark);
-        let id = tool(&child, from).to_string();
+        let child = stand
+            .user
+            .start_until(&mut command(&stand, from, words), &mark);
+        let id = tool(&child.child, from).to_string();
         // The last step can end before the signal arrives.
         let _ = Command::new("kill").args([signal, &id]).status().unwrap();
-        code = child.wait().unwrap().code();
+        code = child.end().code;
         eprintln!("{from:?} {signal} in {step}: {code:?}");
         words = &["resume"];
     }
-    let is_finished = stand.journal().contains("\"finished\"");
-    let resumed = run(&mut command(&stand, turns.next().unwrap().0, words));
+    let is_finished = stand.user.journal().contains("\"finished\"");
+    let resumed = Output::of(&mut command(&stand, turns.next().unwrap().0, words));
     assert_resumed(&what, code, is_finished, &resumed);
     let read = stand.lab.etcdctl_on([stand.lab.node(1)]);
     let read = read.args(["get", "before", "--print-value-only"]);
@@ -85,14 +87,14 @@ fn assert_resumed(what: &str, code: Option<i32>, is_finished: bool, resumed: &Ou
 /// The plugin with its access, from there.
 pub fn command(stand: &Stand, from: From, words: &[&str]) -> Command {
     match from {
-        From::Kubeconfig => stand.command(Path::new(REPLACE), &stand.lab.kubeconfig(), words),
+        From::Kubeconfig => stand.command(REPLACE, &stand.lab.kubeconfig(), words),
         From::TheNode => on_node(stand, stand.lab.node(1), words),
     }
 }
 
 /// The plugin in the namespaces of a node.
 fn on_node(stand: &Stand, node: &Node, words: &[&str]) -> Command {
-    let home = stand.home.path().display();
+    let home = stand.user.home.path().display();
     let mut command = Command::new("nsenter");
     command
         .args(["-t", &node.init_pid().unwrap().to_string()])

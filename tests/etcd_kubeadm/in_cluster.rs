@@ -4,10 +4,10 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use lab::PATIENCE;
+use lab::{PATIENCE, health_binary};
 use serde_json::{Value, json};
 
-use crate::stand::{REPLACE, Stand, health, served};
+use crate::stand::{REPLACE, Stand, served};
 
 /// Runs a program of ours in a pod on a node; its exit code and what it wrote.
 fn in_pod(stand: &Stand, name: &str, node: usize, program: &Path, words: &[&str]) -> (i64, String) {
@@ -71,7 +71,7 @@ pub fn both_plugins_use_the_service_account() -> Stand {
         "--clusterrole=cluster-admin",
         "--serviceaccount=kube-system:default",
     ]);
-    let (code, said) = in_pod(&stand, "sick", 0, health(), &[]);
+    let (code, said) = in_pod(&stand, "sick", 0, health_binary(), &[]);
     assert_ne!(code, 0, "{said}");
     assert!(said.contains("multiple references"), "{said}");
     let words = ["node", &stand.name(2), "--yes"];

@@ -2,13 +2,13 @@
 //! The incident on a kubeadm cluster, from a kubeconfig only.
 
 use std::fs;
-use std::path::Path;
 
+use lab::Output;
 use lab::setup::{KubernetesBinary, kubernetes};
 
 use crate::client::Client;
 use crate::rights::replace_while_roles_are_briefly_unknown;
-use crate::stand::{REPLACE, Stand, run};
+use crate::stand::{REPLACE, Stand};
 
 pub fn the_first_member_is_replaced_while_the_api_serves(stand: &Stand) {
     let name = stand.name(0);
@@ -25,9 +25,9 @@ pub fn the_first_member_is_replaced_while_the_api_serves(stand: &Stand) {
     let before = stand.picture(1, 0);
     let of_first = stand.lab.kubeconfig_of(0).unwrap();
     let words = ["node", &name, "--yes"];
-    let refused = run(&mut stand.command(Path::new(REPLACE), &of_first, &words));
+    let refused = Output::of(&mut stand.command(REPLACE, &of_first, &words));
     assert_ne!(refused.code, Some(0), "{refused:?}");
-    assert!(refused.stderr.contains("another API server"), "{refused:?}");
+    refused.assert_stderr("another API server");
     assert_eq!(before, stand.picture(1, 0));
 
     let client = Client::start(stand);

@@ -2,11 +2,8 @@
 //! kill -9 and Ctrl-C in the middle; `resume` and `rollback` after it.
 
 use std::fs;
-use std::path::Path;
-use std::process::{Child, Command};
-use std::time::Instant;
 
-use lab::{Leash, PATIENCE};
+use lab::Running;
 
 use crate::api_proxy::{When, Which};
 use crate::every_request::kill_at;
@@ -15,15 +12,15 @@ use crate::stand::{OURS, REPLACE, Stand, wait_until};
 /// The manifest has moved, but the journal does not know that.
 pub fn killed_after_moving_the_manifest(stand: &Stand) {
     stand.lab.put("before", "the replacement").unwrap();
-    let (status, requests) = kill_at(stand, Which::With("rename"), When::After);
-    assert_eq!(status.code(), None, "{requests:?}");
+    let (killed, requests) = kill_at(stand, Which::With("rename"), When::After);
+    assert_eq!(killed.code, None, "{requests:?}");
     assert!(!stand.manifest(1).exists());
 }
 
 /// Suspends a running replacement, runs `plan` next to it, and then kills it.
 pub fn a_second_terminal_leaves_the_helper_pod_alone(stand: &Stand) {
     let child = stand.run_until(&["resume"], r#""step":"add""#);
-    signal(&child, "-STOP");
+    child.signal("STOP");
     let pods = |field: &str| {
         stand.kubectl(&[
             "get",
@@ -51,7 +48,7 @@ pub fn a_second_terminal_leaves_the_helper_pod_alone(stand: &Stand) {
 /// The new pod must be reached although it did not exist when the command started.
 pub fn resume_finishes_through_port_forwarding(stand: &Stand) {
     let output = stand.replace(&["resume", "--via", "api-portforward"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    output.assert_exit(0, &[]);
     let read = stand.lab.etcdctl_on([stand.lab.node(1)]);
     let read = read.args(["get", "before", "--print-value-only"]);
     assert_eq!(read.ok().unwrap().trim(), "the replacement");
@@ -63,38 +60,24 @@ pub fn ctrl_c_during_planning_leaves_nothing(stand: &Stand) {
     let before = stand.picture(0, 1);
     let kubeconfig = stand.lab.kubeconfig();
     let words = ["node", &stand.name(1), "--yes"];
-    let child = stand
-        .command(Path::new(REPLACE), &kubeconfig, &words)
-        .spawn();
-    let mut child = Leash::from(child.unwrap());
-    let deadline = Instant::now() + PATIENCE;
-    while !stand.helpers().contains("pod/") {
-        let ended = child.try_wait().unwrap();
-        assert!(ended.is_none() && Instant::now() < deadline, "{ended:?}");
-    }
-    signal(&child, "-INT");
-    assert_eq!(child.wait().unwrap().code(), Some(5));
-    assert_eq!(stand.journal(), "", "nothing was begun");
+    let child = Running::start(&mut stand.command(REPLACE, &kubeconfig, &words));
+    let child = child.until("a helper pod", || stand.helpers().contains("pod/"));
+    child.signal("INT");
+    assert_eq!(child.end().code, Some(5));
+    assert_eq!(stand.user.journal(), "", "nothing was begun");
     stand.assert_no_helpers();
     assert_eq!(before, stand.picture(0, 1));
-}
-
-pub fn signal(child: &Child, signal: &str) {
-    let id = child.id().to_string();
-    let sent = Command::new("kill").args([signal, &id]).status().unwrap();
-    assert!(sent.success());
 }
 
 pub fn ctrl_c_and_rollback_restore_the_manifest(stand: &Stand) {
     let manifest = fs::read_to_string(stand.manifest(1)).unwrap();
     let members = stand.lab.member_list(0).unwrap();
     let name = stand.name(1);
-    let mut child = stand.run_until(&["node", &name, "--yes"], "\"step\":\"stop\"");
-    signal(&child, "-INT");
-    assert_eq!(child.wait().unwrap().code(), Some(5), "{}", stand.journal());
+    let child = stand.run_until(&["node", &name, "--yes"], "\"step\":\"stop\"");
+    child.signal("INT");
+    assert_eq!(child.end().code, Some(5), "{}", stand.user.journal());
 
-    let output = stand.replace(&["rollback", "--yes"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    stand.replace(&["rollback", "--yes"]).good();
     assert_eq!(fs::read_to_string(stand.manifest(1)).unwrap(), manifest);
     let after = stand.lab.member_list(0).unwrap();
     assert_eq!(format!("{members:?}"), format!("{after:?}"));

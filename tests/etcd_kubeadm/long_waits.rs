@@ -5,9 +5,11 @@
 use std::fs;
 use std::path::Path;
 
+use lab::Output;
+
 use crate::every_step::{From, command};
 use crate::long_run::{Scenario, run_all};
-use crate::stand::{Stand, run, wait_until};
+use crate::stand::{Stand, wait_until};
 
 /// Without its kubelet nothing ends the pod and nothing starts one: the run ends by itself, says so, and goes
 /// on when the kubelet is back.
@@ -17,10 +19,12 @@ fn a_kubelet_stops(from: From, step: &str) -> Stand {
     let node = stand.lab.node(1);
     let mark = format!("\"step\":\"{step}\"");
     let words = ["node", &name, "--yes"];
-    let mut child = stand.start_until(&mut command(&stand, from, &words), &mark);
+    let child = stand
+        .user
+        .start_until(&mut command(&stand, from, &words), &mark);
     node.stop_service("kubelet").unwrap();
-    let code = child.wait().unwrap().code();
-    let said = fs::read_to_string(stand.home.path().join("said")).unwrap();
+    let ended = child.end();
+    let (code, said) = (ended.code, ended.stderr);
     eprintln!("{from:?} {step}: {code:?}\n{said}");
     assert!(matches!(code, Some(1 | 3)), "{code:?}: {said}");
     assert!(said.contains("kubelet"), "{said}");
@@ -33,8 +37,7 @@ fn a_kubelet_stops(from: From, step: &str) -> Stand {
     node.start_service("kubelet").unwrap();
     wait_until("the node is not ready", || stand.is_ready(1));
     let again: &[&str] = if code == Some(3) { &words } else { &["resume"] };
-    let output = run(&mut command(&stand, from, again));
-    assert_eq!(output.code, Some(0), "{output:?}");
+    Output::of(&mut command(&stand, from, again)).good();
     stand.assert_whole();
     stand
 }
@@ -63,14 +66,12 @@ fn where_every_node_must_pull_nothing_is_begun() -> Stand {
     let before = stand.picture(0, 1);
     let name = stand.name(1);
     let output = stand.replace(&["node", &name, "--yes"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("(always-pull-images)"), "{output:?}");
+    output.assert_exit(3, &["(always-pull-images)"]);
     assert_eq!(before, stand.picture(0, 1));
     stand.assert_no_helpers();
 
     admit(&stand, false);
-    let output = stand.replace(&["node", &name, "--yes"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    stand.replace(&["node", &name, "--yes"]).good();
     stand.assert_whole();
     stand
 }

@@ -37,7 +37,7 @@ pub fn is_removed_and_rebuilt() {
     });
     let members = stand.members();
     let refused = stand.replace(&["remove", &node.name, "--yes"]);
-    assert_eq!(refused.code, Some(3), "{refused:?}");
+    refused.assert_exit(3, &[]);
     assert_eq!(stand.members(), members);
     let paste = |line: &str| {
         let output = shell(&stand, line);

@@ -10,30 +10,16 @@ pub fn a_stopped_kubelet_is_reported(stand: &Stand) {
 
     // The API does not know yet: the helper pod finds it out.
     let output = stand.replace(&["node", &name, "--yes"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("(helper-not-started)"), "{output:?}");
-    assert!(
-        output
-            .stderr
-            .contains(&format!("the kubelet of node {name}")),
-        "{output:?}"
-    );
-    assert!(
-        output.stderr.contains("systemctl status kubelet"),
-        "{output:?}"
-    );
+    output.assert_exit(3, &["(helper-not-started)"]);
+    output.assert_stderr(&format!("the kubelet of node {name}"));
+    output.assert_stderr("systemctl status kubelet");
     assert_eq!(stand.helpers(), "", "no kubelet takes them away");
     assert_eq!(before, stand.picture(0, 1));
 
     // Now it knows.
     wait_until("the node to be NotReady", || !stand.is_ready(1));
     let output = stand.replace(&["node", &name, "--yes"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("(node-not-ready)"), "{output:?}");
-    assert!(
-        output.stderr.contains("systemctl status kubelet"),
-        "{output:?}"
-    );
+    output.assert_exit(3, &["(node-not-ready)", "systemctl status kubelet"]);
     stand.assert_no_helpers();
     assert_eq!(before, stand.picture(0, 1));
 }
@@ -51,7 +37,7 @@ pub fn quorum_loss_is_reported(stand: &Stand) {
     });
     let before = stand.picture(0, 1);
     let output = stand.replace(&["node", &stand.name(1), "--yes"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
+    output.assert_exit(3, &[]);
     for words in ["--via local", "--ssh", "remove, replace or wipe anything"] {
         assert!(output.stderr.contains(words), "{words}: {output:?}");
     }

@@ -3,12 +3,14 @@
 
 use std::path::Path;
 
-use crate::stand::{REPLACE, Stand, health};
+use lab::health_binary;
+
+use crate::stand::{REPLACE, Stand};
 
 pub fn replaces_only_the_local_member(stand: &Stand) {
     let node = stand.lab.node(2);
     let run = |program: &Path, words: &[&str]| {
-        let home = stand.home.path().display().to_string();
+        let home = stand.user.home.path().display().to_string();
         node.run(["env", "-u", "KUBECONFIG", "NO_COLOR=1"])
             .unwrap()
             .arg(format!("HOME={home}"))
@@ -19,7 +21,7 @@ pub fn replaces_only_the_local_member(stand: &Stand) {
             .done()
             .unwrap()
     };
-    let verdict = run(health(), &[]);
+    let verdict = run(health_binary(), &[]);
     assert!(
         verdict.stdout.contains("multiple references"),
         "{verdict:?}"

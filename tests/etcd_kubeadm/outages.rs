@@ -4,15 +4,14 @@
 //!
 //! `cargo xtask soak kubeadm-outages` runs both at every step.
 
-use std::fs;
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use lab::{PATIENCE, until};
+use lab::{eventually, health_binary};
 
 use crate::long_run::{Scenario, run_all};
-use crate::stand::{Stand, health, run, wait_until};
+use crate::stand::{Stand, wait_until};
 
 const TARGET: usize = 1;
 const SURVIVOR: usize = 2;
@@ -61,13 +60,13 @@ fn survivor_dies(step: &str) -> Stand {
 pub fn health_blames_etcd(stand: &Stand) {
     let alive = stand.lab.kubeconfig_of(0).unwrap();
     let new = tempfile::tempdir().unwrap();
-    let mut command = stand.command(health(), &alive, &[]);
+    let mut command = stand.command(health_binary(), &alive, &[]);
     // Nothing is remembered of an earlier run.
-    let output = run(command.env("HOME", new.path()));
-    assert_eq!(output.code, Some(1), "{output:?}");
+    let output = lab::Output::of(command.env("HOME", new.path()));
+    output.assert_exit(1, &[]);
     let why = "is running, but cannot reach etcd";
-    assert!(output.stderr.contains(why), "{output:?}");
-    assert!(output.stderr.contains("--via local"), "{output:?}");
+    output.assert_stderr(why);
+    output.assert_stderr("--via local");
 }
 
 fn network_is_cut(step: &str) -> Stand {
@@ -85,10 +84,10 @@ fn network_is_cut(step: &str) -> Stand {
 fn beside(stand: &Stand, step: &str, happens: impl FnOnce()) -> (Option<i32>, String) {
     stand.lab.put("before", step).unwrap();
     let mark = format!("\"event\":\"step\",\"step\":\"{step}\"");
-    let mut child = stand.run_until(&["node", &stand.name(TARGET), "--yes"], &mark);
+    let child = stand.run_until(&["node", &stand.name(TARGET), "--yes"], &mark);
     happens();
-    let code = child.wait().unwrap().code();
-    let said = fs::read_to_string(stand.home.path().join("said")).unwrap();
+    let ended = child.end();
+    let (code, said) = (ended.code, ended.stderr);
     eprintln!("{step}: {code:?}\n{said}");
     assert!(matches!(code, Some(0 | 1 | 3)), "{step}: {code:?}: {said}");
     (code, said)
@@ -96,13 +95,12 @@ fn beside(stand: &Stand, step: &str, happens: impl FnOnce()) -> (Option<i32>, St
 
 /// What was begun is brought to its end.
 fn goes_on(stand: &Stand, step: &str, code: Option<i32>) {
-    until("health of all but the target", PATIENCE, || {
+    eventually("health of all but the target", || {
         let others = [0, SURVIVOR].map(|node| stand.lab.node(node));
         let health = stand.lab.etcdctl_on(others);
         let done = health.args(["endpoint", "health"]).ok();
         done.map_err(|error| error.to_string())
-    })
-    .unwrap();
+    });
     stand.wait_served();
     let name = stand.name(TARGET);
     let words: &[&str] = match code {

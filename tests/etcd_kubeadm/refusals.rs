@@ -2,9 +2,10 @@
 //! What is refused on this path, and that nothing is changed then.
 
 use std::fs;
-use std::path::Path;
 
-use crate::stand::{REPLACE, Stand, run};
+use lab::Output;
+
+use crate::stand::{REPLACE, Stand};
 
 /// One look finds all that stands against it, and names each: the known trap of the folder of which
 /// the kubelet runs every file, a certificate of another node's, somebody else's unfinished run, a kubelet
@@ -41,7 +42,7 @@ pub fn every_obstacle_is_reported_at_once(stand: &Stand) {
     fs::write(&lock, theirs).unwrap();
     let before = stand.picture(0, 1);
     let output = stand.replace(&["node", &stand.name(1), "--yes"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
+    output.assert_exit(3, &[]);
     for (id, words) in [
         ("extra-manifest", "etcd.yaml.backup"),
         ("manifest-folder", "etcd-link.yaml"),
@@ -71,16 +72,13 @@ pub fn every_obstacle_is_reported_at_once(stand: &Stand) {
     let output = stand.replace(&["node", &stand.name(1), "--yes"]);
     let disarm = stand.lab.etcdctl_on([stand.lab.node(0)]);
     disarm.args(["alarm", "disarm"]).ok().unwrap();
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("(nospace)"), "{output:?}");
-    assert!(output.stderr.contains("--via local"), "{output:?}");
+    output.assert_exit(3, &["(nospace)", "--via local"]);
 
     // Nothing is pulled but what was named, and what was named may not be there.
     let image = ["--helper-image", "localhost/none:1"];
     let output = stand.replace(&["node", &stand.name(1), "--yes", image[0], image[1]]);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("(no-helper-image)"), "{output:?}");
-    assert!(output.stderr.contains(image[1]), "{output:?}");
+    output.assert_exit(3, &["(no-helper-image)"]);
+    output.assert_stderr(image[1]);
     stand.assert_no_helpers();
 }
 
@@ -97,13 +95,11 @@ pub fn a_healthy_member_is_left_alone(stand: &Stand) {
     let before = stand.picture(1, 0);
     let own = stand.lab.kubeconfig_of(0).unwrap();
     let words = ["node", &stand.name(0), "--yes"];
-    let output = run(&mut stand.command(Path::new(REPLACE), &own, &words));
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("(target-healthy)"), "{output:?}");
-    assert!(output.stderr.contains("(own-api-server)"), "{output:?}");
+    let output = Output::of(&mut stand.command(REPLACE, &own, &words));
+    output.assert_exit(3, &["(target-healthy)", "(own-api-server)"]);
     let another = format!("https://{}:6443", stand.lab.node(1).address);
-    assert!(output.stderr.contains(&another), "{output:?}");
-    assert!(output.stderr.contains("(unstarted-member)"), "{output:?}");
+    output.assert_stderr(&another);
+    output.assert_stderr("(unstarted-member)");
     assert_eq!(before, stand.picture(1, 0));
     etcdctl(&["member", "remove", &ghost]);
     stand.assert_no_helpers();
@@ -132,7 +128,6 @@ pub fn an_invalid_manifest_is_named(stand: &Stand) {
     fs::write(&manifest, "apiVersion: [\n").unwrap();
     let output = stand.replace(&["node", &name, "--yes"]);
     fs::write(&manifest, text).unwrap();
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("(manifest-invalid)"), "{output:?}");
+    output.assert_exit(3, &["(manifest-invalid)"]);
     assert!(!output.stderr.contains("--destroyed"), "{output:?}");
 }

@@ -2,10 +2,9 @@
 //! The rights that `--rbac` prints: without them it is said what lacks, with them it works, also where
 //! no image has a shell, so that certificates and connections come by the helper pod.
 
-use std::path::Path;
+use lab::{Output, health_binary};
 
-use crate::interruptions::signal;
-use crate::stand::{Output, REPLACE, Stand, health, run, served, wait_until};
+use crate::stand::{REPLACE, Stand, served, wait_until};
 
 pub fn missing_rights_and_quotas_are_reported(stand: &Stand) {
     let (code, report) = stand.health(&[]);
@@ -24,12 +23,13 @@ pub fn missing_rights_and_quotas_are_reported(stand: &Stand) {
     let output = as_jane(stand, &["node", &name, "--yes"]);
     assert_ne!(output.code, Some(0), "{output:?}");
     let lacks = "cannot list resource \"nodes\"";
-    assert!(output.stderr.contains(lacks), "{output:?}");
-    assert!(output.stderr.contains("--rbac"), "{output:?}");
+    output.assert_stderr(lacks);
+    output.assert_stderr("--rbac");
 
     // Enough to look, not to work.
     let roles = |via: &str| {
-        let printed = run(&mut stand.command(health(), &kubeconfig, &["--rbac", "--via", via]));
+        let printed =
+            Output::of(&mut stand.command(health_binary(), &kubeconfig, &["--rbac", "--via", via]));
         served(|| {
             let apply = kubectl().args(["apply", "-f", "-"]);
             apply.input(printed.stdout.as_str())
@@ -47,12 +47,7 @@ pub fn missing_rights_and_quotas_are_reported(stand: &Stand) {
     roles("api-exec");
     until_known(&["get", "pods", "--subresource=exec"]);
     let output = as_jane(stand, &["node", &name, "--yes"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(
-        output.stderr.contains("no permission to create pods"),
-        "{output:?}"
-    );
-    assert!(output.stderr.contains("--rbac"), "{output:?}");
+    output.assert_exit(3, &["no permission to create pods", "--rbac"]);
 
     // Enough, but for a quota.
     roles("api-helper");
@@ -63,12 +58,7 @@ pub fn missing_rights_and_quotas_are_reported(stand: &Stand) {
         stand.kubectl(&["get", "quota", "none", "-o=jsonpath={.status.hard.pods}"]) == "0"
     });
     let output = as_jane(stand, &["node", &name, "--yes"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(
-        output.stderr.contains("does not admit a helper pod"),
-        "{output:?}"
-    );
-    assert!(output.stderr.contains("quota"), "{output:?}");
+    output.assert_exit(3, &["does not admit a helper pod", "quota"]);
     stand.kubectl(&["delete", "quota", "none", "--ignore-not-found"]);
     assert_eq!(stand.helpers(), "");
     assert_eq!(before, stand.picture(1, 0));
@@ -78,9 +68,9 @@ pub fn missing_rights_and_quotas_are_reported(stand: &Stand) {
 /// the role bindings for a moment makes every server do so.
 pub fn replace_while_roles_are_briefly_unknown(stand: &Stand, name: &str) {
     let words = ["node", name, "--yes", "--as", "jane"];
-    let mut command = stand.command(Path::new(REPLACE), &stand.lab.kubeconfig(), &words);
-    let mut child = stand.start_until(&mut command, r#""step":"wait""#);
-    signal(&child, "-STOP");
+    let mut command = stand.command(REPLACE, &stand.lab.kubeconfig(), &words);
+    let mut child = stand.user.start_until(&mut command, r#""step":"wait""#);
+    child.signal("STOP");
     stand.kubectl(&[
         "delete",
         "rolebindings",
@@ -89,16 +79,14 @@ pub fn replace_while_roles_are_briefly_unknown(stand: &Stand, name: &str) {
         "--ignore-not-found",
     ]);
     let before = denials(stand);
-    signal(&child, "-CONT");
+    child.signal("CONT");
     wait_until("the replacement to be denied", || {
-        denials(stand) > before + 3 || child.try_wait().unwrap().is_some()
+        denials(stand) > before + 3 || child.child.try_wait().unwrap().is_some()
     });
     for via in ["api-exec", "api-helper"] {
         bind_pod_role(stand, via);
     }
-    let status = child.wait().unwrap();
-    let said = std::fs::read_to_string(stand.home.path().join("said")).unwrap();
-    assert_eq!(status.code(), Some(0), "{said}");
+    child.end().good();
 }
 
 fn bind_pod_role(stand: &Stand, via: &str) {
@@ -142,9 +130,9 @@ pub fn cleanup_removes_only_what_is_confirmed(stand: &Stand) {
     assert_eq!(output.code, Some(4), "nobody has agreed: {output:?}");
     assert_eq!(aside(), both);
     let output = as_jane(stand, &["cleanup", &name, "--confirm", &both[0]]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    output.assert_exit(0, &[]);
     let removed = format!("removed {}", both[0]);
-    assert!(output.stdout.contains(&removed), "{output:?}");
+    output.assert_stdout(&removed);
     assert_eq!(aside(), both[1..]);
     stand.assert_well();
 }

@@ -13,7 +13,10 @@ use crate::workstation::behind_firewall;
 
 pub fn all() {
     let stand = Stand::new();
-    let (home, jump) = (stand.home.path(), stand.lab.node(0).address.to_string());
+    let (home, jump) = (
+        stand.user.home.path(),
+        stand.lab.node(0).address.to_string(),
+    );
     let script = format!(
         "#!/bin/sh\necho $$ >>\"$HOME/clients\"\nexec {}/ssh -J guest@{jump} \"$@\"\n",
         stand.lab.ssh().wrapper_folder.display()
@@ -27,7 +30,7 @@ pub fn all() {
         .ok()
         .unwrap();
     let command = |words: &[&str]| {
-        let mut command = stand.command(REPLACE.as_ref(), &stand.lab.kubeconfig(), words);
+        let mut command = stand.command(REPLACE, &stand.lab.kubeconfig(), words);
         command
             .arg("--ssh=ubuntu@{address}")
             .env("PATH", format!("{}:/usr/bin:/bin", home.display()));
@@ -42,21 +45,20 @@ pub fn all() {
         for &step in &lab::STEPS[1..] {
             fs::write(home.join("clients"), "").unwrap();
             let mark = format!(r#""event":"step","step":"{step}""#);
-            let mut child = stand.start_until(&mut command(words), &mark);
+            let child = stand.user.start_until(&mut command(words), &mark);
             let clients = fs::read_to_string(home.join("clients")).unwrap();
             Run::new("kill")
                 .arg("-KILL")
                 .args(clients.lines())
                 .ok()
                 .unwrap();
-            let code = child.wait().unwrap().code();
-            let said = fs::read_to_string(home.join("said")).unwrap();
+            let ended = child.end();
+            let (code, said) = (ended.code, ended.stderr);
             eprintln!("dropped at {step}:\n{said}");
             assert!(matches!(code, Some(1 | 3)) && said.contains("replace resume"));
             words = &["resume"];
         }
-        let output = Output::of(&mut command(words));
-        assert_eq!(output.code, Some(0), "{output:?}");
+        Output::of(&mut command(words)).good();
     });
     stand.assert_nodes_ready();
     client.finish(&stand).assert_served();

@@ -2,22 +2,21 @@
 //! The kubeadm lab, the plugins, and what can be seen of both.
 
 use std::cell::RefCell;
-use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
-use std::sync::OnceLock;
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-pub use lab::Output;
-use lab::fault::Fault;
-use lab::{KubeletEndpoint, Lab, LabSpec, Leash, OF_THE_MACHINE, PATIENCE, Run, SharedLab, until};
+use lab::{
+    KubeletEndpoint, Lab, LabSpec, Output, PATIENCE, Run, Running, SharedLab, User, eventually,
+    health_binary,
+};
 use serde_json::Value;
 
 /// The lab in its healthy state, and a home of this test's own.
 pub struct Stand {
     pub lab: SharedLab,
-    pub home: tempfile::TempDir,
+    pub user: User,
     /// What etcd-replace said last.
     said: RefCell<String>,
     /// Whether commands are given an etcd client certificate.
@@ -33,24 +32,11 @@ pub const SOAK: &str = "ETCD_KUBEADM_SOAK";
 /// The built etcd-replace.
 pub const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
 
-/// The built etcd-health, another package's program: it lies beside, or is built now.
-pub fn health() -> &'static Path {
-    static PATH: OnceLock<PathBuf> = OnceLock::new();
-    PATH.get_or_init(|| {
-        lab::built(
-            REPLACE.as_ref(),
-            "kubectl-etcd_health",
-            "kubectl-etcd-health",
-        )
-        .unwrap()
-    })
-}
-
 impl Stand {
     pub fn new() -> Self {
         Self {
             lab: Lab::shared(LabSpec::kubeadm("kubeadm")).unwrap(),
-            home: tempfile::tempdir().unwrap(),
+            user: User::default(),
             said: RefCell::default(),
             has_certificate: false,
         }
@@ -105,8 +91,7 @@ impl Stand {
     }
 
     pub fn break_(&self, node: usize) {
-        let fault = Fault::named("multiref").unwrap();
-        self.lab.break_(fault, node).unwrap();
+        self.lab.inject("multiref", node);
         self.wait_served();
     }
 
@@ -136,8 +121,8 @@ impl Stand {
     }
 
     /// A program with a home of its own and only this kubeconfig.
-    pub fn command(&self, program: &Path, kubeconfig: &Path, words: &[&str]) -> Command {
-        let mut command = lab::user_command(program, self.home.path());
+    pub fn command(&self, program: impl AsRef<Path>, kubeconfig: &Path, words: &[&str]) -> Command {
+        let mut command = self.user.command(program.as_ref());
         command.args(words).arg("--kubeconfig").arg(kubeconfig);
         if self.has_certificate {
             command.args(self.certificate_flags());
@@ -146,7 +131,7 @@ impl Stand {
     }
 
     pub fn replace(&self, words: &[&str]) -> Output {
-        let output = run(&mut self.command(Path::new(REPLACE), &self.lab.kubeconfig(), words));
+        let output = Output::of(&mut self.command(REPLACE, &self.lab.kubeconfig(), words));
         self.said.replace(output.stderr.clone());
         output
     }
@@ -155,9 +140,8 @@ impl Stand {
     pub fn health(&self, words: &[&str]) -> (Option<i32>, Value) {
         let mut all = vec!["-o", "json"];
         all.extend(words);
-        let output = run(&mut self.command(health(), &self.lab.kubeconfig(), &all));
-        let json = serde_json::from_str(&output.stdout);
-        (output.code, json.unwrap_or_else(|_| panic!("{output:?}")))
+        let output = Output::of(&mut self.command(health_binary(), &self.lab.kubeconfig(), &all));
+        (output.code, output.json())
     }
 
     /// etcd-health says that all is well, but for what a loaded test machine's disk and the broken
@@ -167,57 +151,16 @@ impl Stand {
         let healthy = report["healthy_members"].as_array().unwrap().len();
         assert_eq!(healthy, self.lab.members().len(), "{report}");
         let findings = report["findings"].as_array().unwrap();
-        let told: Vec<&Value> = findings
-            .iter()
-            .filter(|finding| finding["severity"] != "info")
-            .filter(|finding| !OF_THE_MACHINE.contains(&finding["id"].as_str().unwrap()))
-            .collect();
+        let told = Vec::from_iter(findings.iter().filter(|it| lab::is_problem(it)));
         assert!(told.is_empty(), "{told:?}");
         assert!(matches!(code, Some(0 | 3)), "{code:?}: {report}");
         eprintln!("health {code:?} {}", report["summary"]);
     }
 
     /// Starts etcd-replace and returns when the journal shows `mark`.
-    pub fn run_until(&self, words: &[&str], mark: &str) -> Leash {
-        let kubeconfig = self.lab.kubeconfig();
-        self.start_until(
-            &mut self.command(Path::new(REPLACE), &kubeconfig, words),
-            mark,
-        )
-    }
-
-    /// Starts a command and returns when the journal shows `mark`; what it says is in `said`.
-    pub fn start_until(&self, command: &mut Command, mark: &str) -> Leash {
-        let said = self.home.path().join("said");
-        let earlier = self.journal().matches(mark).count();
-        let child = command
-            .stdout(Stdio::null())
-            .stderr(fs::File::create(&said).unwrap())
-            .spawn();
-        let mut child = Leash::from(child.unwrap());
-        let deadline = Instant::now() + 2 * PATIENCE;
-        while self.journal().matches(mark).count() == earlier {
-            let ended = child.try_wait().unwrap();
-            assert!(
-                ended.is_none(),
-                "{ended:?} before {mark}: {}",
-                fs::read_to_string(&said).unwrap()
-            );
-            assert!(Instant::now() < deadline, "no {mark} in {}", self.journal());
-            thread::sleep(Duration::from_millis(5));
-        }
-        child
-    }
-
-    /// All journals, one after the other.
-    pub fn journal(&self) -> String {
-        let runs = self.home.path().join(".local/state/kubectl-etcd/replace");
-        let Ok(folders) = fs::read_dir(runs) else {
-            return String::new();
-        };
-        folders
-            .filter_map(|folder| fs::read_to_string(folder.ok()?.path().join("journal.jsonl")).ok())
-            .collect()
+    pub fn run_until(&self, words: &[&str], mark: &str) -> Running {
+        let mut command = self.command(REPLACE, &self.lab.kubeconfig(), words);
+        self.user.start_until(&mut command, mark)
     }
 
     /// The member list, to compare.
@@ -295,21 +238,20 @@ impl Stand {
 
 /// Waits for something that kubelets or controllers do in their own time.
 pub fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
-    until(what, PATIENCE, || {
+    eventually(what, || {
         if is_so() {
             return Ok(());
         }
         // Most conditions run kubectl, which is expensive.
         thread::sleep(Duration::from_secs(1));
         Err(String::new())
-    })
-    .unwrap();
+    });
 }
 
 /// Runs kubectl until an API server does what it is asked, and returns what it says. After an election
 /// or a restart of an etcd they refuse for a while; what was done without an answer is done.
 pub fn served(ask: impl Fn() -> Run) -> String {
-    until("an API server that does it", PATIENCE, || {
+    eventually("an API server that does it", || {
         let done = ask()
             .arg("--request-timeout=30s")
             .done()
@@ -320,10 +262,4 @@ pub fn served(ask: impl Fn() -> Run) -> String {
             Err(done.stderr)
         }
     })
-    .unwrap()
-}
-
-/// Runs to the end.
-pub fn run(command: &mut Command) -> Output {
-    Output::of(command)
 }

@@ -4,10 +4,10 @@
 use std::env;
 use std::process::{Command, Stdio};
 
-use lab::Image;
+use lab::{Image, Output, health_binary};
 
 use crate::client::Client;
-use crate::stand::{Output, Stand, health, run, wait_until};
+use crate::stand::{Stand, wait_until};
 
 pub fn certificates_are_used_through_port_forwarding(stand: &Stand) {
     let flags = stand.certificate_flags();
@@ -43,9 +43,7 @@ pub fn a_kubeconfig_alone_is_refused(stand: &Stand) {
     wait_until("the node to fail with its member", || !stand.is_ready(1));
     let before = stand.picture(0, 1);
     let output = stand.replace(&["node", &stand.name(1), "--yes"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("(node-not-ready)"), "{output:?}");
-    assert!(output.stderr.contains("--ssh"), "{output:?}");
+    output.assert_exit(3, &["(node-not-ready)", "--ssh"]);
     assert_eq!(before, stand.picture(0, 1));
 }
 
@@ -55,7 +53,7 @@ pub fn the_advised_ssh_command_repairs_the_cluster(stand: &Stand) {
         // The advice leaves the login to the user's ssh configuration, which is root's in the lab.
         let advised = |command: &str| {
             let report = shell(stand, command);
-            assert_eq!(report.code, Some(4), "{report:?}");
+            report.assert_exit(4, &[]);
             let mut commands = report
                 .stdout
                 .lines()
@@ -77,12 +75,8 @@ pub fn the_advised_ssh_command_repairs_the_cluster(stand: &Stand) {
         shell(stand, &format!("{command} --yes"))
     });
     eprintln!("{}{}", output.stderr, output.stdout);
-    assert_eq!(output.code, Some(0));
-    assert!(
-        output
-            .stdout
-            .contains("is Ready and its API server answers")
-    );
+    output.assert_exit(0, &[]);
+    output.assert_stdout("is Ready and its API server answers");
     stand.assert_nodes_ready();
     client.finish(stand).assert_served();
     stand.assert_whole();
@@ -94,19 +88,21 @@ pub fn shell(stand: &Stand, line: &str) -> Output {
     let kubectl = lab::setup::kubectl().unwrap();
     let ssh = stand.lab.ssh().wrapper_folder;
     let path = [
-        health().parent().unwrap(),
+        health_binary().parent().unwrap(),
         kubectl.parent().unwrap(),
         &ssh,
         "/usr/bin".as_ref(),
         "/bin".as_ref(),
     ];
-    run(Command::new("/bin/sh")
-        .args(["-c", line])
-        .env_clear()
-        .env("PATH", env::join_paths(path).unwrap())
-        .env("HOME", stand.home.path())
-        .env("KUBECONFIG", stand.lab.kubeconfig())
-        .stdin(Stdio::null()))
+    Output::of(
+        Command::new("/bin/sh")
+            .args(["-c", line])
+            .env_clear()
+            .env("PATH", env::join_paths(path).unwrap())
+            .env("HOME", stand.user.home.path())
+            .env("KUBECONFIG", stand.lab.kubeconfig())
+            .stdin(Stdio::null()),
+    )
 }
 
 /// Closes etcd's ports to this machine while `work` runs. After a panic, healing opens them again.

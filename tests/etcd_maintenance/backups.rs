@@ -6,10 +6,10 @@ use std::fs;
 use std::path::Path;
 
 use lab::setup::{EtcdBinaries, EtcdRelease};
-use lab::{Lab, LabSpec, Run, ServiceLab, Style};
+use lab::{Lab, LabSpec, Run, ServiceLab, Style, User};
 
+use crate::advice::printed;
 use crate::data::Data;
-use crate::user::{User, printed};
 
 const REFUSED: i32 = 3;
 const RKE1: &str = "/opt/rke/etcd-snapshots";
@@ -117,9 +117,7 @@ pub fn resumed_and_rehearsed() {
     data.assert_repairs("/registry/", || {
         ruin_all(&lab);
         let recover = user.replace(&format!("recover --yes --snapshot daily.zip {}", etcdutl()));
-        let mut child = user.run_until(&recover, "restore");
-        child.kill().unwrap();
-        child.wait().unwrap();
+        user.run_until(&recover, "restore").kill();
         user.expect("kubectl etcd-replace resume", 0, &["3 members"]);
     });
 

@@ -2,7 +2,7 @@
 
 //! Fills a cluster, and reads what it holds.
 
-use lab::{PATIENCE, Run, until};
+use lab::{Run, eventually};
 use serde_json::Value;
 
 pub const QUOTA: &str = "16777216";
@@ -20,18 +20,17 @@ impl Data<'_> {
                 .ok()
                 .map_err(|error| error.to_string())
         };
-        until("an answer from etcd", PATIENCE, run).unwrap()
+        eventually("an answer from etcd", run)
     }
 
     /// Writes a megabyte. Returns false if the quota rejects it.
     pub fn put(&self, name: usize) -> bool {
-        until("an answer to a write", PATIENCE, || {
+        eventually("an answer to a write", || {
             let put = (self.0)().args(["put", &format!("{BLOBS}default/{name}")]);
             let done = put.input(vec![b'x'; 1_000_000]).done().unwrap();
             let is_answered = done.success || done.stderr.contains("space exceeded");
             is_answered.then_some(done.success).ok_or(done.stderr)
         })
-        .unwrap()
     }
 
     /// Overwrites so many keys in turn until the alarm is raised.

@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
-use lab::{Lab, LabSpec, Writers};
+use lab::{Lab, LabSpec, User, Writers};
 use serde_json::Value;
 
+use crate::advice::advised_defrag;
 use crate::data::Data;
-use crate::user::User;
 
 pub fn fragmented() {
     let lab = Lab::temporary(LabSpec::named("fragmented").without_api()).unwrap();
@@ -22,7 +22,7 @@ pub fn fragmented() {
     // etcd updates the size in use at its next commit.
     lab.put("after", "the compaction").unwrap();
 
-    let advice = user.advice("db-fragmented");
+    let advice = advised_defrag(&user, "db-fragmented");
     let urls: Vec<_> = lab.members().iter().map(|node| node.client_url()).collect();
     let tls = [lab.ca(), lab.client_cert(), lab.client_key()];
     let writers = Writers::start(&urls, &tls, 3, Duration::from_millis(50)).unwrap();

@@ -8,12 +8,11 @@ use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use lab::{Lab, LabSpec, Leash, PATIENCE, until};
+use lab::{Lab, LabSpec, Leash, PATIENCE, User, eventually, printed_commands as commands};
 use serde_json::{Value, json};
 
 use crate::data::Data;
 use crate::top::{assert_counted, report};
-use crate::user::User;
 
 pub const RESOURCE: &str = "scans.example.com";
 pub const NAMESPACE: &str = "security";
@@ -40,19 +39,18 @@ pub fn fill_until_warned(lab: &Lab) {
     );
     let data = Data(&|| lab.etcdctl_on([lab.node(0)]));
     let kubectl = |words: &str| {
-        until("a successful kubectl", PATIENCE, || {
+        eventually("a successful kubectl", || {
             let output = user.run(&format!("kubectl {} {words}", user.access));
             (output.code == Some(0))
                 .then_some(output.stdout)
                 .ok_or(output.stderr)
         })
-        .unwrap()
     };
     std::fs::write(user.file("setup.json"), setup().to_string()).unwrap();
     kubectl("apply --server-side -f setup.json");
     kubectl(&format!("get {RESOURCE}"));
     let wait_for = |line: &str, phrases: &[&str]| {
-        until("the expected report", PATIENCE, || {
+        eventually("the expected report", || {
             let text = user.run(line).stdout;
             phrases
                 .iter()
@@ -60,7 +58,6 @@ pub fn fill_until_warned(lab: &Lab) {
                 .then(|| text.clone())
                 .ok_or(text)
         })
-        .unwrap()
     };
     // The kubelets need a moment to report their restarted pods.
     wait_for(&user.health("top"), &["NOTHING UNUSUAL", "64.0 MiB quota"]);
@@ -167,11 +164,6 @@ pub fn fill_until_warned(lab: &Lab) {
     kubectl("delete events -n security --all --wait=false");
     let watches = lab::Run::new("pgrep").args(["-f", "^etcdctl .*watch --interactive"]);
     assert!(!watches.try_it(), "a watch is still running in a pod");
-}
-
-fn commands(text: &str) -> impl Iterator<Item = &str> {
-    text.lines()
-        .filter_map(|line| line.trim().strip_prefix("$ "))
 }
 
 /// Creates a custom resource of 40 kB after each pause, until it is dropped.

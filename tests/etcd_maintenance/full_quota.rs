@@ -5,12 +5,12 @@
 use std::fs;
 use std::time::Duration;
 
-use lab::{Lab, PATIENCE, until};
+use lab::{Lab, PATIENCE, User, eventually, until};
 
+use crate::advice::printed;
 use crate::data::Data;
 use crate::filling::{NAMESPACE, QUOTA_BYTES, RESOURCE, create_scans};
 use crate::quota::{RESUME, kill_when};
-use crate::user::{User, printed};
 
 pub fn follow_printed_commands(lab: &Lab) {
     let data = Data(&|| lab.etcdctl_on([lab.node(0)]));
@@ -33,13 +33,12 @@ pub fn follow_printed_commands(lab: &Lab) {
 
     let config = format!("--kubeconfig {}", lab.kubeconfig().display());
     let user = User::new(config.clone(), &lab.ssh().wrapper_folder);
-    let report = until("the advice", PATIENCE, || {
+    let report = eventually("the advice", || {
         let text = user.run(&user.health("")).stdout;
         text.contains("defrag --quota 128MiB")
             .then(|| text.clone())
             .ok_or(text)
-    })
-    .unwrap();
+    });
     let refusal = user.expect(
         &user.replace("defrag --yes"),
         3,
@@ -64,9 +63,7 @@ pub fn follow_printed_commands(lab: &Lab) {
     let [old, new] = [QUOTA_BYTES, 2 * QUOTA_BYTES].map(|bytes| bytes.to_string());
     assert_eq!(manifests(), before.map(|text| text.replace(&old, &new)));
 
-    let mut commands = result
-        .lines()
-        .filter_map(|line| line.trim().strip_prefix("$ "));
+    let mut commands = lab::printed_commands(&result);
     let delete = commands.find(|it| it.contains(" delete ")).unwrap();
     assert!(report.contains(delete) && refusal.contains(delete));
     user.expect(&format!("{delete} > deleted"), 0, &[]);

@@ -2,9 +2,9 @@
 
 //! Runs that are killed while the operator also moves or wipes data.
 
-use lab::{ServiceLab, Style};
+use lab::{ServiceLab, Style, User};
 
-use crate::user::{User, printed, signal};
+use crate::advice::printed;
 
 /// The line of a message that is the command `kubectl etcd-replace VERB`.
 fn command<'a>(text: &'a str, verb: &str) -> &'a str {
@@ -34,17 +34,13 @@ fn displaced_data_is_not_started_and_a_run_without_a_quorum_is_abandoned() {
     shell(1, "systemctl stop etcd && rm -r /var/lib/etcd/member");
     let recover = format!("recover --dry-run --ssh ubuntu@{}", lab.node(0).address);
     let refusal = user.expect(&user.replace(&recover), 3, &["(another-replace)"]);
-    let commands = refusal
-        .lines()
-        .filter_map(|it| it.trim().strip_prefix("$ "));
+    let commands = lab::printed_commands(&refusal);
     let [abandon, dry_run] = Vec::from_iter(commands).try_into().unwrap();
     user.expect(&format!("{abandon} --yes"), 0, &["Removed the run's lock"]);
     user.expect(dry_run, 4, &["the log of n3"]);
 
     let recover = dry_run.replace("--dry-run", "--yes");
-    let mut child = user.run_until(&recover, "join");
-    signal(&child, "KILL");
-    child.wait().unwrap();
+    user.run_until(&recover, "join").kill();
     let all_nodes = format!(
         "--ssh ubuntu@{} --ssh ubuntu@{}",
         lab.node(0).address,
@@ -59,9 +55,7 @@ fn displaced_data_is_not_started_and_a_run_without_a_quorum_is_abandoned() {
 }
 
 fn kill_at(user: &User, arguments: &str, step: &str) {
-    let mut child = user.run_until(&user.replace(arguments), step);
-    signal(&child, "KILL");
-    child.wait().unwrap();
+    user.run_until(&user.replace(arguments), step).kill();
 }
 
 /// A user who names every node of the lab.

@@ -2,10 +2,10 @@
 
 //! Maintenance on kubeadm.
 
-use lab::{Lab, LabSpec, PATIENCE, until};
+use lab::{Lab, LabSpec, PATIENCE, User, eventually, until};
 
+use crate::advice::advised_defrag;
 use crate::data::{Data, QUOTA};
-use crate::user::User;
 
 /// Clears a full database, although the etcd image has no shell.
 pub fn only_a_kubeconfig() {
@@ -20,7 +20,7 @@ pub fn only_a_kubeconfig() {
     let user = User::new(access, &lab.ssh().wrapper_folder);
     let data = Data(&|| lab.etcdctl_on([lab.node(0)]));
     // During the alarm, the kubelets can no longer report their restarted pods.
-    until("health through the API", PATIENCE, || {
+    eventually("health through the API", || {
         let report = user.run(&format!("kubectl etcd-health {}", user.access));
         let pods = user.run(&format!(
             "kubectl {} -n kube-system get pods -l component=etcd",
@@ -29,8 +29,7 @@ pub fn only_a_kubeconfig() {
         let is_ready =
             pods.stdout.matches("Running").count() == 3 && matches!(report.code, Some(0 | 3));
         is_ready.then_some(()).ok_or(report.stdout)
-    })
-    .unwrap();
+    });
     user.expect(
         &user.replace("snapshot backup.db"),
         0,
@@ -46,7 +45,7 @@ pub fn only_a_kubeconfig() {
             "was not checked",
             "all members hold the same data",
         ];
-        user.expect(&user.advice("alarm-nospace"), 0, &phrases);
+        user.expect(&advised_defrag(&user, "alarm-nospace"), 0, &phrases);
     });
     let after = names();
     // Events and leases expire by themselves.
@@ -57,14 +56,13 @@ pub fn only_a_kubeconfig() {
         lasting.find(|key| !after.lines().any(|other| other == *key)),
         None
     );
-    until("a write through the API", PATIENCE, || {
+    eventually("a write through the API", || {
         let output = user.run(&format!(
             "kubectl {} label --overwrite namespace default a=b",
             user.access
         ));
         (output.code == Some(0)).then_some(()).ok_or(output.stderr)
-    })
-    .unwrap();
+    });
 }
 
 /// Removes a healthy member over ssh, but not while its node is the control-plane endpoint.
@@ -74,7 +72,7 @@ pub fn shrink() {
     let user = User::new(format!("--ssh ubuntu@{own}"), &lab.ssh().wrapper_folder);
     let shell = |script: &str| {
         let (config, script) = (lab.kubeconfig(), base::shell::quote(script));
-        until("a successful command", PATIENCE, || {
+        eventually("a successful command", || {
             let output = user.run(&format!(
                 "env KUBECONFIG={} sh -ec {script}",
                 config.display()
@@ -83,7 +81,6 @@ pub fn shrink() {
                 .then_some(output.stdout)
                 .ok_or(output.stderr)
         })
-        .unwrap()
     };
     let admin = lab.node(0).host_path("/etc/kubernetes/admin.conf");
     let remove = user.replace("remove n3 --yes");

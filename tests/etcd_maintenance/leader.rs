@@ -5,11 +5,11 @@
 use engine::journal::{JOURNAL_FILE, Run, load_runs};
 use lab::loopback::EtcdProcesses;
 use lab::setup::EtcdRelease;
-use lab::{PATIENCE, ServiceLab, Style, until};
+use lab::{ServiceLab, Style, User, eventually};
 use serde_json::Value;
 
+use crate::advice::printed;
 use crate::data::Data;
-use crate::user::{User, printed};
 
 #[test]
 fn the_leadership_moves_only_to_a_healthy_voter() {
@@ -46,11 +46,10 @@ fn the_leadership_moves_only_to_a_healthy_voter() {
 
     reopen_last_run(&user);
     for id in [&ids[1], &ids[0]] {
-        until("the removal", PATIENCE, || {
+        eventually("the removal", || {
             let remove = cluster.etcdctl(2).args(["member", "remove", id]);
             remove.ok().map_err(|error| error.to_string())
-        })
-        .unwrap();
+        });
     }
     user.expect(&move_to(&ids[2]), 3, &["voters have left the cluster"]);
     user.expect(&user.replace("status"), 0, &["no run"]);
@@ -65,22 +64,20 @@ fn an_interrupted_transfer_that_isolated_a_voter_is_moved_back() {
     let user = User::new(access, &lab.directory().join("bin"));
     for (command, code) in [("resume", 3), ("rollback", 0)] {
         for name in ["n1", "n2"] {
-            until("the followers' connection", PATIENCE, || {
+            eventually("the followers' connection", || {
                 let output = user.run(&user.replace(&format!("move-leader {name} --yes")));
                 (output.code == Some(0)).then_some(()).ok_or(output.stderr)
-            })
-            .unwrap();
+            });
         }
         let run = reopen_last_run(&user).run;
         for (node, peer) in [(1, 2), (2, 1)] {
             let rule = format!("iptables -A INPUT -s {} -j DROP", lab.node(peer).address);
             lab.shell(node, &rule).unwrap();
         }
-        until("the isolation of n3", PATIENCE, || {
+        eventually("the isolation of n3", || {
             let status = Data(&|| lab.etcdctl(2)).etcdctl(&["endpoint", "status"]);
             status.contains("no leader").then_some(()).ok_or(status)
-        })
-        .unwrap();
+        });
         let result = "n3 did not follow n2 as the leader, so the leadership was moved back";
         user.expect(
             &user.replace(&format!("{command} {run} --yes")),

@@ -6,6 +6,7 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
+mod advice;
 mod backups;
 mod data;
 mod docker;
@@ -26,7 +27,6 @@ mod setups;
 mod slow_link;
 mod systemd;
 mod top;
-mod user;
 
 use lab::setup::EtcdRelease;
 

@@ -4,10 +4,10 @@
 
 use lab::loopback::EtcdProcesses;
 use lab::setup::EtcdRelease;
-use lab::{PATIENCE, until};
+use lab::{PATIENCE, User, eventually, until};
 
+use crate::advice::printed;
 use crate::data::Data;
-use crate::user::{User, printed};
 
 const REFUSED: i32 = 3;
 const ROOT: &str = "--user=root:s3cret";
@@ -32,7 +32,7 @@ pub fn all(release: &EtcdRelease) {
         .flags
         .push("--quota-backend-bytes=12000000".to_owned());
     cluster.join(3).unwrap();
-    until("a healthy learner", PATIENCE, || {
+    eventually("a healthy learner", || {
         user.run(&user.health(&format!("{ROOT} -ojson > report")));
         let report = std::fs::read(user.file("report")).unwrap();
         let report: serde_json::Value = serde_json::from_slice(&report).unwrap();
@@ -40,8 +40,7 @@ pub fn all(release: &EtcdRelease) {
         is_healthy
             .then_some(())
             .ok_or(report["findings"].to_string())
-    })
-    .unwrap();
+    });
     a_learner_alone_is_explained(&cluster);
     let data = Data(&|| cluster.etcdctl(0).arg(ROOT));
     data.fill(1);

@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use lab::loopback::EtcdProcesses;
 use lab::setup::EtcdRelease::Sid;
-use lab::{PATIENCE, until};
+use lab::{User, eventually};
 
 use crate::data::{Data, QUOTA};
-use crate::user::{User, signal};
 
 const REFUSED: i32 = 3;
 /// This is longer than the lease of the lock.
@@ -28,12 +27,12 @@ pub fn a_second_run_is_refused_during_the_alarm() {
     let cluster = full_cluster(3_000);
     let user = User::of(&cluster);
     an_error_of_the_disk_is_shown(&cluster, &user);
-    let mut first = user.run_until(&user.replace("defrag --yes"), "snapshot");
-    signal(&first, "STOP");
+    let first = user.run_until(&user.replace("defrag --yes"), "snapshot");
+    first.signal("STOP");
     let phrases = ["another process on this machine", "nothing was changed"];
     user.expect(&user.replace("defrag m2 --yes"), REFUSED, &phrases);
-    signal(&first, "CONT");
-    assert!(first.wait().unwrap().success());
+    first.signal("CONT");
+    first.end().good();
 }
 
 /// A missing directory stands in for a full disk. etcd sends both errors with gRPC's code `Unknown`.
@@ -58,15 +57,15 @@ pub fn a_long_election() {
     };
     let leader = (0..3).find(is_leader).unwrap();
     let user = User::of(&cluster);
-    let mut run = user.run_until(
+    let run = user.run_until(
         &user.replace("defrag --yes --command-timeout 2s"),
         "compact",
     );
-    signal(&run, "STOP");
+    run.signal("STOP");
     cluster.kill(leader);
     cluster.join(leader).unwrap();
-    signal(&run, "CONT");
-    assert!(run.wait().unwrap().success());
+    run.signal("CONT");
+    run.end().good();
 }
 
 /// SIGSTOP stands in for a disk that is slow enough for the lock to expire.
@@ -75,25 +74,24 @@ pub fn a_long_pause() {
     let (user, data) = (User::of(&cluster), Data(&|| cluster.etcdctl(0)));
     assert!((0..90).all(|name| data.put(name % 60)));
     data.etcdctl(&["compact", "--physical", "91", "--command-timeout=2m"]);
-    until("reclaimable space", PATIENCE, || {
+    eventually("reclaimable space", || {
         data.put(0);
         let plan = user.run(&user.replace("defrag m0 --dry-run"));
         (plan.code == Some(4)).then_some(()).ok_or(plan.stdout)
-    })
-    .unwrap();
+    });
     let mut run = user.run_until(&user.replace("defrag m0 --yes"), "defragment");
     while !std::fs::read_to_string(cluster.log(0))
         .unwrap()
         .contains("defragmenting")
     {
-        assert_eq!(run.try_wait().unwrap(), None);
+        assert_eq!(run.child.try_wait().unwrap(), None);
     }
     cluster.signal(0, "STOP").unwrap();
     thread::sleep(LONG);
     cluster.signal(0, "CONT").unwrap();
-    assert!(run.wait().unwrap().success());
+    run.end().good();
 
-    until("a refusal while etcdctl defragments", PATIENCE, || {
+    eventually("a refusal while etcdctl defragments", || {
         let etcdctl = cluster.etcdctl(0).args(["defrag", "--command-timeout=1m"]);
         let other = thread::spawn(|| etcdctl.ok());
         let text = user.run(&user.replace("defrag --yes")).stderr;
@@ -101,6 +99,5 @@ pub fn a_long_pause() {
         text.contains("m0 is already being defragmented")
             .then_some(())
             .ok_or(text)
-    })
-    .unwrap();
+    });
 }

@@ -2,9 +2,8 @@
 
 //! A process that was started by hand, with large values and a small disk, in namespaces of its own.
 
+use lab::User;
 use lab::setup::{EtcdBinaries, EtcdRelease};
-
-use crate::user::User;
 
 const SCRIPT: &str = r#"
 etcd=$1 etcdctl=$2

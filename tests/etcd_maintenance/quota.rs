@@ -6,12 +6,11 @@ use std::fs;
 use std::time::Duration;
 
 use lab::Style::{ConfigFile, Debian, Kubeasz};
-use lab::fault::Fault;
-use lab::{Lab, LabSpec, PATIENCE, ServiceLab, Writers};
+use lab::{Lab, LabSpec, PATIENCE, ServiceLab, User, Writers};
 use serde_json::Value;
 
+use crate::advice::printed;
 use crate::data::{Data, QUOTA};
-use crate::user::{User, printed, signal};
 
 const REFUSED: i32 = 3;
 pub const RESUME: &str = "kubectl etcd-replace resume";
@@ -21,11 +20,10 @@ const ROLLBACK: &str = "kubectl etcd-replace rollback --yes";
 pub fn kill_when(user: &User, command: &str, has_changed: impl Fn() -> bool) {
     let mut run = user.run_until(command, "raise-quota");
     while !has_changed() {
-        assert_eq!(run.try_wait().unwrap(), None, "it ended too early");
+        assert_eq!(run.child.try_wait().unwrap(), None, "it ended too early");
         std::thread::sleep(Duration::from_millis(20));
     }
-    signal(&run, "KILL");
-    run.wait().unwrap();
+    run.kill();
 }
 
 /// The quota is a flag on the first node, is in a config file on the second, and is not set on the third.
@@ -136,11 +134,11 @@ pub fn systemd() {
     // A run during which a voter disappears must not report success.
     let list = data.etcdctl(&["member", "list"]);
     let third = list.lines().find(|line| line.contains(", n3,")).unwrap();
-    let mut run = user.run_until(&format!("{raise} 2> errors"), "raise-quota");
-    signal(&run, "STOP");
+    let run = user.run_until(&format!("{raise} 2> errors"), "raise-quota");
+    run.signal("STOP");
     data.etcdctl(&["member", "remove", third.split(',').next().unwrap()]);
-    signal(&run, "CONT");
-    assert_eq!(run.wait().unwrap().code(), Some(1));
+    run.signal("CONT");
+    assert_eq!(run.end().code, Some(1));
     user.expect("cat errors", 0, &["left the cluster during the run: n3"]);
 }
 
@@ -223,11 +221,9 @@ pub fn docker() {
     user.expect(&user.replace("move-leader --yes"), 0, &[]);
 
     // The data can diverge while a run is interrupted, so `resume` must compare it again.
-    let mut run = user.run_until(&user.replace("defrag --yes --quota 256MiB"), "snapshot");
-    signal(&run, "KILL");
-    run.wait().unwrap();
-    lab.break_(Fault::named("diverged-data").unwrap(), 2)
-        .unwrap();
+    user.run_until(&user.replace("defrag --yes --quota 256MiB"), "snapshot")
+        .kill();
+    lab.inject("diverged-data", 2);
     let before = state();
     user.expect(RESUME, REFUSED, &["(hash-unequal)"]);
     assert_eq!(state(), before);

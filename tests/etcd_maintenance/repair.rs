@@ -2,13 +2,12 @@
 
 //! `repair` on clusters with two faults.
 
-use lab::{Lab, LabSpec, PATIENCE, Scenarios};
+use lab::{Lab, LabSpec, PATIENCE, Scenarios, User};
 use serde_json::Value;
 
 use crate::data::{Data, QUOTA};
 use crate::repair_site::Fault::{self, *};
 use crate::repair_site::Site;
-use crate::user::User;
 
 const ALL: &[usize] = &[0, 1, 2];
 
@@ -339,7 +338,7 @@ fn an_rke2_server_is_removed_instead_of_replaced_during_the_alarm() {
         .ok()
         .unwrap();
     let refusal = user.expect(&user.replace("node n3 --yes"), 3, &["(nospace)"]);
-    user.expect(&crate::user::printed(&refusal, "remove").unwrap(), 0, &[]);
+    user.expect(&crate::advice::printed(&refusal, "remove").unwrap(), 0, &[]);
     user.expect(&user.replace("repair --yes"), 0, &["defragmented"]);
     user.expect(&user.replace("node n3 --ssh n3 --yes"), 0, &["replaced"]);
 }

@@ -2,11 +2,10 @@
 
 //! A cluster of systemd members that can be given several faults at once.
 
-use lab::{PATIENCE, Run, ServiceLab, Style, until};
+use lab::{Run, ServiceLab, Style, User, eventually};
 use serde_json::Value;
 
 use crate::data::{Data, QUOTA};
-use crate::user::User;
 
 const KEYS: &str = "/acknowledged/";
 
@@ -52,7 +51,7 @@ impl Site {
             .iter()
             .any(|(_, it)| matches!(it, Fault::Paused | Fault::Gone))
         {
-            site.user.timeouts = ["2s", "5s"];
+            site.user.timeouts = Some(["2s", "5s"]);
         }
         for (node, fault) in faults {
             site.inject(*node, *fault);
@@ -205,14 +204,13 @@ impl Site {
 
     /// Waits until the plan of the health report has these commands of the plugin, in this order.
     pub fn wait_for_plan(&self, verbs: &[&str]) {
-        until("the plan", PATIENCE, || {
+        eventually("the plan", || {
             let report = self.user.run(&self.user.health("")).stdout;
             let commands = report.split("$ kubectl etcd-replace ").skip(1);
             let is_expected = commands
                 .filter_map(|it| it.split(' ').next())
                 .eq(verbs.iter().copied());
             is_expected.then_some(()).ok_or(report)
-        })
-        .unwrap();
+        });
     }
 }

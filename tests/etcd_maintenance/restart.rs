@@ -2,10 +2,10 @@
 
 //! `restart` on systemd and Docker.
 
-use lab::{Lab, LabSpec};
+use lab::{Lab, LabSpec, User};
 
+use crate::advice::printed;
 use crate::repair_site::{Fault, Site};
-use crate::user::{User, printed};
 
 #[test]
 fn services_restart_one_at_a_time_and_only_if_that_is_safe() {
@@ -54,7 +54,7 @@ fn containers_are_checked_through_their_engines() {
         .iter()
         .map(|it| format!("--docker-host {}", it.docker_host()));
     let mut user = User::new(Vec::from_iter(engines).join(" "), &lab.ssh().wrapper_folder);
-    user.timeouts = ["3s", "6s"];
+    user.timeouts = Some(["3s", "6s"]);
     let docker = |node: usize, verb| drop(lab.node(node).docker([verb, "etcd"]).ok().unwrap());
     let healthy = "all 3 voting members are healthy";
     user.expect(&user.replace("restart --yes"), 0, &["3 of 3"]);

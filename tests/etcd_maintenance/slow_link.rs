@@ -13,7 +13,7 @@ fn site(name: &str, megabytes: u64) -> (Site, SlowLink) {
     let mut site = Site::new(name, 3, &[]);
     site.lab.fill(0..megabytes).unwrap();
     site.inject(1, Fault::Corrupt);
-    site.user.timeouts = ["2s", "5s"];
+    site.user.timeouts = Some(["2s", "5s"]);
     let link = SlowLink::for_ssh(site.lab.nodes()).unwrap();
     (site, link)
 }
@@ -27,7 +27,7 @@ fn json(site: &Site, arguments: &str) -> Value {
 #[test]
 fn round_trips_and_bytes_are_limited() {
     let (mut site, link) = site("trips", 10);
-    site.user.timeouts = ["10s", "20s"];
+    site.user.timeouts = Some(["10s", "20s"]);
     let user = &site.user;
     link.set_speed(LinkSpeed::VPN);
     let assert_within = |round_trips, bytes| {
@@ -79,10 +79,10 @@ fn a_poor_link_changes_no_finding_and_a_stall_is_survived() {
     assert_eq!(findings(), without_delay);
 
     let user = &site.user;
-    let mut run = user.run_until(&user.replace("node n2 --yes"), "add");
+    let run = user.run_until(&user.replace("node n2 --yes"), "add");
     link.stall(Duration::from_secs(60));
     std::thread::sleep(Duration::from_secs(60));
-    if !run.wait().unwrap().success() {
+    if run.end().code != Some(0) {
         user.expect(&user.replace("resume --yes"), 0, &[]);
     }
     site.assert_whole(&[0, 1, 2]);
@@ -92,7 +92,7 @@ fn a_poor_link_changes_no_finding_and_a_stall_is_survived() {
 #[test]
 fn one_stalled_link_is_not_a_fault_of_its_member() {
     let mut site = Site::new("stalled", 3, &[]);
-    site.user.timeouts = ["2s", "5s"];
+    site.user.timeouts = Some(["2s", "5s"]);
     let link = SlowLink::for_ssh(&site.lab.nodes()[2..]).unwrap();
     link.set_speed(LinkSpeed::VPN);
     // The delays spread the stall over the login, the inspection and the probes.

@@ -5,11 +5,11 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use lab::ServiceLab;
 use lab::Style::{Debian, Etcdadm, Kubespray};
+use lab::{ServiceLab, User};
 
+use crate::advice::{advised_defrag, printed};
 use crate::data::{Data, QUOTA};
-use crate::user::{User, printed, signal};
 
 const REFUSED: i32 = 3;
 const VERIFIED: &str = "etcd accepts writes, and all members hold the same data";
@@ -37,7 +37,7 @@ pub fn full_database() {
     a_snapshot_is_private_and_sound(&user);
 
     data.fill(1);
-    let advice = user.advice("alarm-nospace");
+    let advice = advised_defrag(&user, "alarm-nospace");
     space_is_checked_before_each_use(&lab, &user, &advice);
     data.assert_repairs("/registry/", || {
         drop(user.expect(&advice, 0, &[VERIFIED, "cause:"]))
@@ -59,7 +59,7 @@ pub fn full_database() {
         a_dying_member_stops_the_run(&lab, &user, &advice);
         assert!(data.has_alarm());
         shell(2, "systemctl start etcd");
-        assert!(user.advice("alarm-nospace").contains("--quota"));
+        assert!(advised_defrag(&user, "alarm-nospace").contains("--quota"));
         user.expect(&raise, 0, &[VERIFIED, "quota.conf", "blobs"]);
     });
 
@@ -86,11 +86,11 @@ fn space_is_checked_before_each_use(lab: &ServiceLab, user: &User, defrag: &str)
     user.expect(&beside, REFUSED, &["(no-room)", "may be on the disk of n1"]);
     assert_eq!(user.count("event"), 0);
 
-    let mut run = user.run_until(&format!("{defrag} 2> errors"), "compact");
-    signal(&run, "STOP");
+    let run = user.run_until(&format!("{defrag} 2> errors"), "compact");
+    run.signal("STOP");
     leave(60_000);
-    signal(&run, "CONT");
-    assert_eq!(run.wait().unwrap().code(), Some(REFUSED));
+    run.signal("CONT");
+    assert_eq!(run.end().code, Some(REFUSED));
     let text = user.expect(
         "cat errors",
         0,
@@ -127,13 +127,13 @@ fn a_snapshot_is_private_and_sound(user: &User) {
 fn a_dying_member_stops_the_run(lab: &ServiceLab, user: &User, command: &str) {
     let mark = r#""event":"done","step":"defragment""#;
     let before = user.count(mark);
-    let mut child = user.run_until(command, "defragment");
-    signal(&child, "STOP");
+    let child = user.run_until(command, "defragment");
+    child.signal("STOP");
     let done = user.count(mark) - before;
     lab.shell(2, "systemctl kill --signal=KILL etcd; systemctl stop etcd")
         .unwrap();
-    signal(&child, "CONT");
+    child.signal("CONT");
     // It fails if the dead member was being defragmented, and otherwise refuses the next one.
-    assert!(matches!(child.wait().unwrap().code(), Some(1 | REFUSED)));
+    assert!(matches!(child.end().code, Some(1 | REFUSED)));
     assert!(user.count(mark) - before <= done + 1);
 }

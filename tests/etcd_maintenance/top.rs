@@ -4,15 +4,15 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use lab::User;
 use lab::loopback::EtcdProcesses;
 use lab::setup::EtcdRelease;
 use serde_json::{Value, json};
 
 use crate::data::{BLOBS, Data, QUOTA};
-use crate::user::User;
 
 pub fn report(user: &User, arguments: &str) -> Value {
-    lab::until("a report of the keys", lab::PATIENCE, || {
+    lab::eventually("a report of the keys", || {
         user.run(&(user.health(&format!("top -o json {arguments}")) + " > top.json"));
         let found: Value = serde_json::from_slice(&std::fs::read(user.file("top.json")).unwrap())
             .unwrap_or_default();
@@ -20,7 +20,6 @@ pub fn report(user: &User, arguments: &str) -> Value {
         println!("{notes}");
         found["revision"].is_number().then_some(found).ok_or(notes)
     })
-    .unwrap()
 }
 
 #[track_caller]
@@ -92,13 +91,12 @@ fn a_member_and_its_snapshot_agree_with_etcdctl() {
     assert_eq!(reports[0]["conclusion"]["kind"], "rewrites");
     std::thread::scope(|scope| {
         let top = scope.spawn(|| {
-            lab::until("a sampled write", lab::PATIENCE, || {
+            lab::eventually("a sampled write", || {
                 let text = user.run(&user.health("top --plain --sample 1s")).stdout;
                 text.contains("Most written: /app/counter, writes per second")
                     .then_some(())
                     .ok_or(text)
-            })
-            .unwrap();
+            });
         });
         while !top.is_finished() {
             data.etcdctl(&["put", "/app/counter", "1"]);

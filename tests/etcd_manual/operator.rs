@@ -7,12 +7,11 @@ use std::io::Write as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use lab::{OF_THE_MACHINE, Output, PATIENCE, until, user_command};
+use lab::{Output, PATIENCE, User, until};
 use serde_json::Value;
 
 use crate::site::{NODES, Site};
 
-const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
 const MAX_ROUNDS: usize = 3;
 /// A dry run can lead to the run, and that to the command which gives consent.
 const MAX_REFERRALS: usize = 3;
@@ -24,8 +23,7 @@ const PLANNED: i32 = 4;
 
 pub struct Operator<'a> {
     site: &'a Site,
-    home: tempfile::TempDir,
-    path: String,
+    user: User,
     /// The health check that was printed last.
     check: String,
     transcript: File,
@@ -55,29 +53,14 @@ impl Report {
 
 impl<'a> Operator<'a> {
     pub fn new(site: &'a Site, named: &[usize], transcript: &Path) -> Self {
-        let health = lab::built(
-            REPLACE.as_ref(),
-            "kubectl-etcd_health",
-            "kubectl-etcd-health",
-        )
-        .unwrap();
-        let (kubectl, ssh) = (
-            lab::setup::kubectl().unwrap(),
-            site.node(0).lab.join("bin/ssh"),
-        );
-        let directories =
-            [health, kubectl, ssh].map(|it| it.parent().unwrap().display().to_string());
+        let mut user = User::new(String::new(), &site.node(0).lab.join("bin"));
+        user.timeouts = None;
         let access = named
             .iter()
             .map(|node| format!(" --ssh ubuntu@{}", site.node(*node).address));
         Self {
             site,
-            home: tempfile::tempdir().unwrap(),
-            path: format!(
-                "{}:{}",
-                directories.join(":"),
-                std::env::var("PATH").unwrap()
-            ),
+            user: user.env("ETCDCTL_DIAL_TIMEOUT", "4s"),
             check: format!("kubectl etcd-health{}", access.collect::<String>()),
             transcript: File::create(transcript).unwrap(),
             began: Instant::now(),
@@ -95,11 +78,8 @@ impl<'a> Operator<'a> {
     }
 
     fn shell(&self, line: &str) -> Output {
-        let mut shell = user_command("timeout", self.home.path());
-        shell
-            .current_dir(self.home.path())
-            .env("PATH", &self.path)
-            .env("ETCDCTL_DIAL_TIMEOUT", "4s");
+        let mut shell = self.user.command("timeout");
+        shell.current_dir(&self.user.home);
         Output::of(shell.args([&PATIENCE.as_secs().to_string(), "sh", "-c", line]))
     }
 
@@ -107,9 +87,7 @@ impl<'a> Operator<'a> {
         let output = self.shell(&format!("{} -o json", self.check));
         let report: Value = serde_json::from_str(&output.stdout).map_err(|_| output.stderr)?;
         let mut findings = report["findings"].as_array().ok_or(output.stdout)?.clone();
-        findings.retain(|it| {
-            it["severity"] != "info" && OF_THE_MACHINE.iter().all(|id| it["id"] != *id)
-        });
+        findings.retain(lab::is_problem);
         let mut steps = report["plan"]["steps"].as_array().unwrap().clone();
         steps.retain(|step| findings.iter().any(|it| addresses(step, it)));
         Ok(Report {
@@ -237,7 +215,7 @@ impl<'a> Operator<'a> {
             "{command}{}",
             if needs_yes { " --yes" } else { "" }
         ));
-        let text = format!("{}{}", output.stdout, output.stderr);
+        let text = output.text();
         let next = match output.code {
             Some(0) if !is_dry_run => return,
             Some(PLANNED) if is_dry_run => vec![command.replace(" --dry-run", "")],

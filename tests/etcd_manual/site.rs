@@ -8,7 +8,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use lab::setup::{EtcdBinaries, EtcdRelease};
-use lab::{Lab, LabSpec, Member, Node, PATIENCE, Result, Run, ServiceLab, SharedLab, Style, until};
+use lab::{Lab, LabSpec, Member, Node, Result, Run, ServiceLab, SharedLab, Style, eventually};
 
 pub const NODES: [usize; 3] = [0, 1, 2];
 pub const VOLUME: &str = "/var/lib/etcd";
@@ -83,13 +83,12 @@ impl Site {
         }
         (0..members).try_for_each(|node| self.start(node)).unwrap();
         for node in 0..members {
-            until("the new cluster", PATIENCE, || {
+            eventually("the new cluster", || {
                 self.etcdctl(node)
                     .args(["get", "/"])
                     .ok()
                     .map_err(|error| error.to_string())
-            })
-            .unwrap();
+            });
         }
     }
 

@@ -4,7 +4,7 @@
 
 use std::net::TcpStream;
 
-use lab::{PATIENCE, Run, until};
+use lab::{Run, eventually};
 
 use crate::site::{NODES, Site};
 use crate::steps::{Action, Step};
@@ -88,8 +88,7 @@ impl Writes {
 }
 
 pub fn retry(command: impl Fn() -> Run) -> String {
-    until("etcdctl", PATIENCE, || {
+    eventually("etcdctl", || {
         command().ok().map_err(|error| error.to_string())
     })
-    .unwrap()
 }

@@ -30,11 +30,7 @@ fn cluster(lab_name: &str, access: &str) -> (SharedLab, Operator) {
 
 pub fn inspected_then_moved() {
     let (lab, mut operator) = cluster("one-moved", KUBECONFIG);
-    fs::copy(
-        lab.kubeconfig(),
-        operator.home.path().join("admin-renewed.conf"),
-    )
-    .unwrap();
+    fs::copy(lab.kubeconfig(), operator.user.file("admin-renewed.conf")).unwrap();
     let keys = data(lab.etcdctl_on([lab.node(0)]), "/registry/lab.");
     let mut scenarios = lab::Scenarios::default();
     let inspect = |operator: &Operator| {
@@ -56,7 +52,7 @@ pub fn inspected_then_moved() {
         }
         inspect(&operator);
     });
-    EVERY_NODE.clone_into(&mut operator.access);
+    EVERY_NODE.clone_into(&mut operator.user.access);
     scenarios.run("inspection over ssh", || inspect(&operator));
     scenarios.run("moved", || {
         let moved = lab.node(1).change_address().unwrap();
@@ -166,7 +162,7 @@ pub fn expired() {
         "kubectl etcd-health --kubeconfig {}",
         old.display()
     ));
-    assert!(first.stderr.contains("--ssh"));
+    first.assert_stderr("--ssh");
 
     let report = operator.follow("cert-expired");
     assert!(report.contains("members n1, n2") && !report.contains("rke"));
@@ -201,7 +197,10 @@ pub fn failing_probe() {
     .unwrap();
     let report = operator.report("kubelet-probe");
     let json = operator
-        .run(&format!("kubectl etcd-health -o json {}", operator.access))
+        .run(&format!(
+            "kubectl etcd-health -o json {}",
+            operator.user.access
+        ))
         .json();
     fs::write(&path, original).unwrap();
     assert!(report.contains("leave the data intact") && report.contains("http://127.0.0.1:2381"));

@@ -6,19 +6,15 @@ use std::path::Path;
 use std::sync::Mutex;
 
 use diagnosis::testing::procedures::process_commands;
-use lab::{OF_THE_MACHINE, Output, PATIENCE, Run, until, user_command};
+use lab::{OF_THE_MACHINE, Output, PATIENCE, Run, User, eventually, until};
 use model::Observation;
 
-const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
 /// The size of the terminal that a report must fit.
 const COLUMNS: usize = 100;
 const ROWS: usize = 40;
 
 pub struct Operator {
-    pub home: tempfile::TempDir,
-    /// The flags that reach the cluster.
-    pub access: String,
-    path: String,
+    pub user: User,
     /// The commands that succeeded.
     ran: Mutex<Vec<String>>,
 }
@@ -26,35 +22,14 @@ pub struct Operator {
 impl Operator {
     /// `ssh` is the directory of the `ssh` that knows the lab's nodes.
     pub fn new(access: &str, ssh: &Path) -> Self {
-        let health = lab::built(
-            REPLACE.as_ref(),
-            "kubectl-etcd_health",
-            "kubectl-etcd-health",
-        )
-        .unwrap();
-        let kubectl = lab::setup::kubectl().unwrap();
-        let directories = [health.parent().unwrap(), kubectl.parent().unwrap(), ssh];
-        let directories = directories.map(|directory| directory.display().to_string());
         Self {
-            home: tempfile::tempdir().unwrap(),
-            access: access.to_owned(),
+            user: User::new(access.to_owned(), ssh).timeouts("5s", "10s"),
             ran: Mutex::default(),
-            path: format!(
-                "{}:{}",
-                directories.join(":"),
-                std::env::var("PATH").unwrap()
-            ),
         }
     }
 
     pub fn run(&self, line: &str) -> Output {
-        let mut shell = user_command("sh", self.home.path());
-        shell
-            .current_dir(self.home.path())
-            .env("PATH", &self.path)
-            .env("ETCDCTL_DIAL_TIMEOUT", "5s")
-            .env("ETCDCTL_COMMAND_TIMEOUT", "10s");
-        let output = Output::of(shell.args(["-c", line]));
+        let output = Output::of(&mut self.user.shell(line));
         if output.code == Some(0) {
             self.ran.lock().unwrap().push(line.to_owned());
         }
@@ -86,19 +61,18 @@ impl Operator {
     }
 
     fn health(&self, flags: &str) -> Output {
-        self.run(&format!("kubectl etcd-health {} {flags}", self.access))
+        self.run(&format!("kubectl etcd-health {} {flags}", self.user.access))
     }
 
     /// Waits until the first finding is `id`, and checks that it is shown once in a short report.
     pub fn report(&self, id: &str) -> String {
-        let report = until(id, PATIENCE, || {
+        let report = eventually(id, || {
             let report = self.health("").stdout;
             let is_first = report
                 .lines()
                 .any(|line| line.starts_with("1. ") && line.contains(id));
             is_first.then(|| report.clone()).ok_or(report)
-        })
-        .unwrap();
+        });
         assert!(!report.starts_with("UNKNOWN"));
         assert_eq!(report.matches(&format!("[{id}]")).count(), 1);
         // The load on the test machine is not part of the incident.
@@ -148,12 +122,7 @@ impl Operator {
             let output = self.health("-o json");
             let report: serde_json::Value =
                 serde_json::from_str(&output.stdout).map_err(|_| output.stderr.clone())?;
-            let mut findings = report["findings"].as_array().unwrap().iter();
-            let is_well = report["quorum"]["healthy_voters"] == voters
-                && findings.all(|it| {
-                    it["severity"] == "info" || OF_THE_MACHINE.iter().any(|id| it["id"] == *id)
-                });
-            is_well
+            lab::is_healthy(&report, voters)
                 .then_some(output.code)
                 .ok_or_else(|| format!("{:#}", report["findings"]))
         });

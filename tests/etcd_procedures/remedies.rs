@@ -8,7 +8,7 @@ use std::fs;
 use base::shell::quote;
 use diagnosis::testing::procedures::{all, catalogue_remedies};
 use lab::setup::{EtcdBinaries, EtcdRelease};
-use lab::{Lab, LabSpec, PATIENCE, ServiceLab, Style, until};
+use lab::{Lab, LabSpec, ServiceLab, Style, eventually};
 use model::Distribution;
 use planner::Remedy;
 use planner::evidence::{caveat, commands_in_text};
@@ -148,7 +148,7 @@ fn cgroup_driver(lab: &ServiceLab, operator: &Operator) {
     fs::write(path("config.toml"), &config).unwrap();
     fs::write(path("override.conf"), format!("version = 2\n{runc}")).unwrap();
     let output = operator.run(command);
-    assert!(output.code == Some(1) && output.stderr.contains("Nothing was changed"));
+    output.assert_exit(1, &["Nothing was changed"]);
     assert_eq!(fs::read_to_string(path("config.toml")).unwrap(), config);
     shell("test ! -e /run/containerd.started");
 }
@@ -214,11 +214,10 @@ fn membership(lab: &ServiceLab, operator: &Operator) {
         .next()
         .unwrap();
     for verb in ["promote", "remove"] {
-        until(verb, PATIENCE, || {
+        eventually(verb, || {
             let output = operator.run(&on_node(&format!("etcdctl member {verb} {id}")));
             (output.code == Some(0)).then_some(()).ok_or(output.stderr)
-        })
-        .unwrap();
+        });
     }
     assert_eq!(lab.member_list(0).unwrap().len(), 1);
 }
@@ -230,7 +229,7 @@ pub fn on_docker() {
         format!("--docker-host {}", node.docker_host()),
         "--ssh ubuntu@n1".to_owned(),
     ] {
-        operator.access = access;
+        operator.user.access = access;
         for command in operator.about_process() {
             operator.succeed(&command);
         }
@@ -243,7 +242,10 @@ pub fn on_docker() {
         .ok()
         .unwrap();
     assert_eq!(state.trim(), "exited");
-    operator.succeed(&format!("kubectl etcd-replace restart {}", operator.access));
+    operator.succeed(&format!(
+        "kubectl etcd-replace restart {}",
+        operator.user.access
+    ));
     operator.succeed(&procedure(Distribution::Rke1, "changed address").commands[0]);
     assert!(!node.data_dir().join("member").exists());
     operator.succeed(&on_node("test -s etcd-member.before-*/snap/db"));

@@ -61,14 +61,11 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
     // while another fault keeps the member restarting.
     in_data("echo ETCD_HEARTBEAT_INTERVAL=x >>/etc/etcd/etcd.env; systemctl start etcd || true");
     let refusal = operator.paste(replace);
-    assert!(
-        refusal.stderr.contains("--even-if-more-data"),
-        "{refusal:?}"
-    );
-    assert_eq!(refusal.code, Some(3));
+    refusal.assert_stderr("--even-if-more-data");
+    refusal.assert_exit(3, &[]);
     in_data("systemctl stop etcd; sed -i '$d' /etc/etcd/etcd.env");
     let refusal = operator.paste(replace);
-    assert_eq!(refusal.code, Some(3));
+    refusal.assert_exit(3, &[]);
     operator.succeed(commands(&refusal.stderr).next().unwrap());
     assert_whole(&lab, &operator, &keys);
 

@@ -124,8 +124,7 @@ pub fn one_moved_then_restored_separately() {
     }
     let report = operator.report("restored-separately");
     let refusal = operator.paste(commands(&report).next().unwrap());
-    assert_eq!(refusal.code, Some(3));
-    assert!(refusal.stderr.contains("there is data on n3 that"));
+    refusal.assert_exit(3, &["there is data on n3 that"]);
     let mut lines = refusal
         .stderr
         .lines()
@@ -212,8 +211,11 @@ pub fn expired_then_all_moved() {
         lab.change_address(node).unwrap();
         lab.power_cycle(node).unwrap();
     }
-    let early = operator.paste(&format!("kubectl etcd-replace recover {}", operator.access));
-    assert_eq!(early.code, Some(3));
+    let early = operator.paste(&format!(
+        "kubectl etcd-replace recover {}",
+        operator.user.access
+    ));
+    early.assert_exit(3, &[]);
     operator.follow("member-moved");
     assert_whole(&lab, &operator, &keys);
     operator.assert_evidence("expired_then_all_moved");

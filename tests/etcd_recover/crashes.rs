@@ -6,7 +6,7 @@ use std::fs;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-use lab::{LabSpec, Leash, Output, PATIENCE, Run, until};
+use lab::{LabSpec, Leash, Output, PATIENCE, Run, eventually, until};
 
 use crate::operator::{NO_LOSS, REPLACE, etcdutl, step};
 use crate::outage::{Keys, Outage, missing};
@@ -83,14 +83,13 @@ fn etcd_3_5_is_recovered_with_the_command_that_health_advises() {
     for node in outage.lab.members() {
         node.start_etcd().unwrap();
     }
-    until("the advice to recover", PATIENCE, || {
+    eventually("the advice to recover", || {
         let remedy = outage.user.health()["findings"][0]["remedy"].to_string();
         remedy
             .contains("kubectl etcd-replace recover")
             .then_some(())
             .ok_or(remedy)
-    })
-    .unwrap();
+    });
     files_are_copied_only_if_their_node_cannot_check_them(&outage);
     // The snapshot is saved after the start, so the resumed run has to save it.
     outage
@@ -100,13 +99,11 @@ fn etcd_3_5_is_recovered_with_the_command_that_health_advises() {
     let record = fs::read(outage.user.run_directory().unwrap().join("recovery.json")).unwrap();
     let report = &serde_json::from_slice::<serde_json::Value>(&record).unwrap()["data"];
     let snapshot = report["snapshot"].as_str().unwrap();
-    assert!(output.stdout.contains(snapshot), "{output:?}");
+    output.assert_stdout(snapshot);
     let mut restore = Command::new(etcdutl().strip_prefix("--etcdutl=").unwrap());
     // The restore verifies the checksum that the plugin has appended.
     restore.args(["snapshot", "restore", snapshot, "--data-dir"]);
-    let restored = restore
-        .arg(outage.user.home.path().join("restored"))
-        .output();
+    let restored = restore.arg(outage.user.account.file("restored")).output();
     assert!(restored.as_ref().unwrap().status.success(), "{restored:?}");
     assert_eq!(report["loss"]["kind"], "none");
     outage.assert_recovered(ALL, &keys);
@@ -116,13 +113,13 @@ fn etcd_3_5_is_recovered_with_the_command_that_health_advises() {
         .lab
         .etcdctl(&["get", "x", &format!("--rev={}", report["revision"])])
         .unwrap();
-    assert!(read.stderr.contains("compacted"), "{}", read.stderr);
+    read.assert_stderr("compacted");
 }
 
 fn files_are_copied_only_if_their_node_cannot_check_them(outage: &Outage) {
     const COPIED: &str = "copied to this machine";
     // With this limit, a copy of a database or a log would kill the plugin.
-    let mut limited = outage.user.program("sh");
+    let mut limited = outage.user.account.command("sh");
     limited.args(["-c", r#"ulimit -f 64 && exec "$@""#, "sh", REPLACE]);
     let plan = Output::of(
         limited
@@ -145,7 +142,7 @@ fn files_are_copied_only_if_their_node_cannot_check_them(outage: &Outage) {
     let stray = snap.join("my copy.snap");
     fs::copy(newest.unwrap(), &stray).unwrap();
     let plan = outage.user.expect(&["recover", "--dry-run"], 4, COPIED);
-    assert!(plan.stdout.contains(NO_LOSS), "{plan:?}");
+    plan.assert_stdout(NO_LOSS);
     fs::remove_file(stray).unwrap();
 }
 
@@ -169,7 +166,7 @@ pub fn first_member_lost_before_the_snapshot() {
     let text = user.expect(&rollback, 0, "has no snapshot").stderr;
     let command = text.lines().find(|line| line.contains("--dry-run"));
     let plan = user.paste(command.unwrap().trim(), &[]);
-    assert!(plan.stdout.contains("log only"), "{plan:?}");
+    plan.assert_stdout("log only");
 }
 
 /// Somebody repairs a second member after the plan was made.
@@ -189,12 +186,12 @@ fn quorum_returns_before_the_stop() {
 
     // `script` provides the terminal on which the plugin waits for the confirmation.
     let (screen, recover) = (
-        outage.user.home.path().join("screen"),
+        outage.user.account.file("screen"),
         outage.user.command(&["recover"]),
     );
     let words = recover.get_args().map(|word| word.to_str().unwrap());
     let line = base::shell::join([REPLACE].into_iter().chain(words));
-    let mut script = outage.user.program("script");
+    let mut script = outage.user.account.command("script");
     script
         .args(["-qefc", &line])
         .arg(&screen)
@@ -219,13 +216,12 @@ fn quorum_returns_before_the_stop() {
 
     fs::write(&database, sound).unwrap();
     outage.start(&[1]);
-    until("the quorum", PATIENCE, || {
+    eventually("the quorum", || {
         etcdctl()
             .args(["get", "x"])
             .ok()
             .map_err(|error| error.to_string())
-    })
-    .unwrap();
+    });
     let mut keyboard = child.stdin.take().unwrap();
     writeln!(keyboard, "{cluster}").unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(3), "{}", shown());
@@ -241,7 +237,7 @@ pub fn rollback_after_the_swap() {
     outage.crash(ALL);
     outage.corrupt(&[1, 2]);
     let original = outage.checksums("member");
-    let mut child = outage
+    let child = outage
         .user
         .run_until(&["recover", "--yes", &etcdutl()], &step("swap", false));
     let obstacle = outage
@@ -250,7 +246,7 @@ pub fn rollback_after_the_swap() {
         .unwrap()
         .join(".recovery.json.new");
     fs::create_dir(&obstacle).unwrap();
-    assert_eq!(child.wait().unwrap().code(), Some(1));
+    assert_eq!(child.end().code, Some(1));
     fs::remove_dir(obstacle).unwrap();
     assert_ne!(outage.checksums("member"), original);
     outage.user.expect(&["rollback", "--yes"], 0, "rolled back");

@@ -7,7 +7,7 @@ mod branch;
 
 use std::fs;
 
-use lab::{PATIENCE, until};
+use lab::eventually;
 
 use crate::operator::etcdutl;
 use crate::outage::Outage;
@@ -59,14 +59,11 @@ fn health_and_recover_do_not_trust_a_database_that_lost_pages() {
         let etcdctl = || lab.etcdctl_on([lab.node(node)]);
         let wait_for_read = || {
             let read = || etcdctl().args(["get", "x"]).ok();
-            until("a read", PATIENCE, || {
-                read().map_err(|error| error.to_string())
-            })
-            .unwrap();
+            eventually("a read", || read().map_err(|error| error.to_string()));
         };
         wait_for_read();
         // A snapshot makes the member commit, so that no replay can bring the records back.
-        let snapshot = user.home.path().join("snapshot.db");
+        let snapshot = user.account.file("snapshot.db");
         etcdctl()
             .args(["snapshot", "save"])
             .arg(snapshot)
@@ -79,7 +76,7 @@ fn health_and_recover_do_not_trust_a_database_that_lost_pages() {
     };
     let assert_health_blames = |node: Option<usize>, id: &str| {
         // A member that lost writes and answers late is left out of the hashes, so no majority agrees.
-        until(id, PATIENCE, || {
+        eventually(id, || {
             let report = user.health();
             assert_ne!(report["verdict"], "healthy", "{report:#}");
             let mut findings = report["findings"].as_array().unwrap().iter();
@@ -89,8 +86,7 @@ fn health_and_recover_do_not_trust_a_database_that_lost_pages() {
                         == node.map(|node| outage.name(node)).as_deref()
             });
             is_blamed.then_some(()).ok_or_else(|| format!("{report:#}"))
-        })
-        .unwrap();
+        });
     };
     let leader = lab.leader().unwrap();
     let (with_gap, without_end) = ((leader + 1) % 3, (leader + 2) % 3);

@@ -5,8 +5,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use lab::fault::Fault;
-use lab::{Lab, LabSpec, Output, PATIENCE, until};
+use lab::{Lab, LabSpec, Output, PATIENCE, eventually};
 use serde_json::{Value, json};
 
 use crate::operator::{NO_LOSS, Operator, etcdutl};
@@ -80,8 +79,7 @@ fn a_snapshot_is_not_restored_beside_its_running_cluster() {
     let mut outage = Outage::new();
     let keys = outage.writers(&[0]).stop().acknowledged;
     let backup = outage.backup();
-    let alone = Fault::named("foreign-single-member").unwrap();
-    outage.lab.break_(alone, 0).unwrap();
+    outage.lab.inject("foreign-single-member", 0);
     outage.kill(&[0]);
     outage.lab.wait_led(0).unwrap();
     outage.user.access = vec![format!(
@@ -100,12 +98,11 @@ fn a_snapshot_is_not_restored_beside_its_running_cluster() {
     user.expect(&insisting, 3, "would create a second cluster");
     outage.kill(&[1, 2]);
     outage.start(&[1]);
-    until("the refusal of a restarted member", PATIENCE, || {
+    eventually("the refusal of a restarted member", || {
         let dry_run = [&recover[..], &["--dry-run"]].concat();
         let text = Output::of(&mut user.command(&dry_run)).stderr;
         text.contains("is still running").then_some(()).ok_or(text)
-    })
-    .unwrap();
+    });
     outage.kill(&[1]);
     user.expect(&recover, 3, &destroyed.join(" "));
     assert_eq!(user.run_directory(), None);
@@ -136,10 +133,10 @@ fn a_first_member_that_cannot_start_is_rolled_back_and_a_lost_learner_is_removed
     let failed = user.expect(&insisting, 1, "no such file");
     let rollback = failed.stderr.lines().last().unwrap().trim();
     let output = user.paste(rollback, &["--yes"]);
-    assert_eq!(output.code, Some(0));
+    output.assert_exit(0, &[]);
     assert_eq!((outage.checksums("member"), container()), original);
     outage.assert_released(&[0, 1, 2]);
-    let snapshots = user.home.path().join(".local/state/kubectl-etcd/snapshots");
+    let snapshots = user.account.file(".local/state/kubectl-etcd/snapshots");
     for file in fs::read_dir(snapshots).unwrap() {
         let path = file.unwrap().path();
         assert!(output.stderr.contains(path.to_str().unwrap()), "{path:?}");
@@ -175,11 +172,10 @@ pub fn second_voter_lost() {
     let closed = user.expect(&["resume", "--destroyed", &second], 1, "was closed");
     let lines = closed.stderr.lines().map(str::trim);
     let commands = lines.filter(|line| line.starts_with("kubectl"));
-    until("the loss of the leader", PATIENCE, || {
+    eventually("the loss of the leader", || {
         let verdict = user.health()["verdict"].to_string();
         verdict.contains("quorum").then_some(()).ok_or(verdict)
-    })
-    .unwrap();
+    });
     for command in commands {
         assert_eq!(user.paste(command, &["--yes"]).code, Some(0));
     }
@@ -265,12 +261,11 @@ pub fn forced_out() {
     outage.kill(&[0, 2]);
     crate::random_mistakes::force(&outage, 1);
     outage.start(&[1]);
-    until("the forced member", PATIENCE, || {
+    eventually("the forced member", || {
         let put = outage.lab.etcdctl_on([outage.lab.node(1)]);
         let result = put.args(["put", "other", "x"]).ok();
         result.map_err(|error| error.to_string())
-    })
-    .unwrap();
+    });
 
     // Only the settings of n2 name n3.
     let peers = [0, 1].map(|at| format!("{}={}", outage.name(at), outage.lab.node(at).peer_url()));

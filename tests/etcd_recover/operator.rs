@@ -6,10 +6,9 @@ use std::fs;
 use std::io::{Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use lab::setup::{EtcdBinaries, EtcdRelease};
-use lab::{Leash, Output, PATIENCE, user_command};
+use lab::{Output, Running, User};
 use serde_json::Value;
 
 pub const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
@@ -17,33 +16,20 @@ pub const NO_LOSS: &str = "No acknowledged write is missing.";
 const TIMEOUTS: [&str; 2] = ["--dial-timeout=5s", "--command-timeout=10s"];
 
 pub struct Operator {
-    pub home: tempfile::TempDir,
+    pub account: User,
     pub access: Vec<String>,
-    /// The directory of the `ssh` that knows the lab's nodes.
-    ssh: PathBuf,
 }
 
 impl Operator {
+    /// `ssh` is the directory of the `ssh` that knows the lab's nodes.
     pub fn new(access: Vec<String>, ssh: PathBuf) -> Self {
-        Self {
-            home: tempfile::tempdir().unwrap(),
-            access,
-            ssh,
-        }
-    }
-
-    pub fn program(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
-        let mut command = user_command(program, self.home.path());
-        command.env(
-            "PATH",
-            format!("{}:{}", self.ssh.display(), std::env::var("PATH").unwrap()),
-        );
-        command
+        let account = User::default().path_first(&ssh);
+        Self { account, access }
     }
 
     /// `resume` and `rollback` get no access flags, because they must find them in the journal.
     pub fn command(&self, words: &[&str]) -> Command {
-        let mut command = self.program(REPLACE);
+        let mut command = self.account.command(REPLACE);
         command.args(words).args(TIMEOUTS);
         if matches!(words[0], "recover" | "node" | "cleanup" | "status") {
             command.args(&self.access);
@@ -59,9 +45,9 @@ impl Operator {
     #[track_caller]
     pub fn expect(&self, words: &[&str], code: i32, phrase: &str) -> Output {
         let output = Output::of(&mut self.command(words));
-        let text = format!("{}{}", output.stdout, output.stderr);
+        let text = output.text();
         println!("$ {}\n{text}", words.join(" "));
-        assert_eq!(output.code, Some(code));
+        output.assert_exit(code, &[]);
         assert!(text.contains(phrase), "{phrase:?} is not in the output");
         output
     }
@@ -71,7 +57,7 @@ impl Operator {
         let names = ["kubectl etcd-replace ", "kubectl-etcd_replace "];
         let words = names.iter().find_map(|name| command.strip_prefix(name));
         let line = words.map_or_else(|| command.to_owned(), |words| format!(r#""$0" {words}"#));
-        let mut shell = self.program("sh");
+        let mut shell = self.account.command("sh");
         shell
             .args(["-c", &format!(r#"{line} "$@""#), REPLACE])
             .args(flags);
@@ -95,59 +81,23 @@ impl Operator {
     }
 
     pub fn health(&self) -> Value {
-        let health = lab::built(
-            REPLACE.as_ref(),
-            "kubectl-etcd_health",
-            "kubectl-etcd-health",
-        );
-        Output::of(
-            self.program(health.unwrap())
-                .arg("-ojson")
-                .args(&self.access)
-                .args(TIMEOUTS),
-        )
-        .json()
+        let mut health = self.account.command(lab::health_binary());
+        Output::of(health.arg("-ojson").args(&self.access).args(TIMEOUTS)).json()
     }
 
     /// The directory of the latest run.
     pub fn run_directory(&self) -> Option<PathBuf> {
-        let runs = fs::read_dir(self.home.path().join(".local/state/kubectl-etcd/replace")).ok()?;
-        runs.map(|run| run.unwrap().path()).max()
+        self.account.runs().max()
     }
 
     /// Starts the plugin, and returns when it writes `mark` to a journal.
-    pub fn run_until(&self, words: &[&str], mark: &str) -> Leash {
-        let count = || journals(self.home.path()).matches(mark).count();
-        let (before, began) = (count(), Instant::now());
-        let mut child = Leash::from(self.command(words).spawn().unwrap());
-        while count() == before {
-            assert!(
-                child.try_wait().unwrap().is_none() || count() > before,
-                "it ended before {mark}"
-            );
-            assert!(began.elapsed() < 5 * PATIENCE, "{mark} was not reached");
-            std::thread::sleep(Duration::from_millis(10));
-        }
-        child
+    pub fn run_until(&self, words: &[&str], mark: &str) -> Running {
+        self.account.start_until(&mut self.command(words), mark)
     }
 
     pub fn kill_at(&self, words: &[&str], mark: &str) {
-        let mut child = self.run_until(words, mark);
-        child.kill().unwrap();
-        child.wait().unwrap();
+        self.run_until(words, mark).kill();
     }
-}
-
-fn journals(path: &Path) -> String {
-    if path.ends_with("journal.jsonl") {
-        return fs::read_to_string(path).unwrap();
-    }
-    fs::read_dir(path)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|entry| journals(&entry.path()))
-        .collect()
 }
 
 /// The journal's mark for the beginning or the end of a step.

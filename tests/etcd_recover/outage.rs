@@ -7,7 +7,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use lab::{Lab, LabSpec, PATIENCE, SharedLab, Writers, Written, until};
+use lab::{Lab, LabSpec, SharedLab, Writers, Written, eventually};
 
 use crate::operator::{Operator, corrupt};
 
@@ -16,13 +16,10 @@ pub type Keys = BTreeSet<String>;
 /// Clients that write without a pause, so that a crash always interrupts some writes.
 pub fn start_writers(urls: &[String], tls: &[PathBuf; 3]) -> Writers {
     let writers = Writers::start(urls, tls, 6, Duration::ZERO).unwrap();
-    until("300 acknowledged writes", PATIENCE, || {
-        match writers.acknowledged() {
-            300.. => Ok(()),
-            count => Err(count.to_string()),
-        }
-    })
-    .unwrap();
+    eventually("300 acknowledged writes", || match writers.acknowledged() {
+        300.. => Ok(()),
+        count => Err(count.to_string()),
+    });
     writers
 }
 
@@ -176,13 +173,7 @@ impl Outage {
     }
 
     pub fn backup(&self) -> String {
-        let path = self
-            .user
-            .home
-            .path()
-            .join("back up.db")
-            .display()
-            .to_string();
+        let path = self.user.account.file("back up.db").display().to_string();
         self.lab
             .etcdctl_on([self.lab.node(0)])
             .args(["snapshot", "save", &path])

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use lab::fault::Fault;
-use lab::{Lab, LabSpec, Leash, PATIENCE, ServiceLab, Style, until};
+use lab::{Lab, LabSpec, Leash, PATIENCE, ServiceLab, Style, eventually, until};
 
 use crate::operator::{NO_LOSS, Operator, etcdutl, step};
 use crate::outage::{missing, start_writers};
@@ -95,7 +95,7 @@ pub fn kubeadm_with_moved_manifests() {
     assert_eq!(starts.len(), 1);
     for command in starts {
         let output = user.paste(command.trim().trim_start_matches("$ "), &["--yes"]);
-        assert_eq!(output.code, Some(0));
+        output.assert_exit(0, &[]);
     }
     lab.wait_healthy(PATIENCE).unwrap();
     lab.assert_consistent();
@@ -139,8 +139,8 @@ pub fn kubeadm() {
         .unwrap()
     };
     kubectl(0, "create configmap before");
-    let events = user.home.path().join("events");
-    let mut watch = user.program(lab::setup::kubectl().unwrap());
+    let events = user.account.file("events");
+    let mut watch = user.account.command(lab::setup::kubectl().unwrap());
     watch
         .args(["get", "configmaps", "--watch", "--kubeconfig"])
         .arg(lab.kubeconfig_of(0).unwrap());
@@ -151,10 +151,9 @@ pub fn kubeadm() {
             .unwrap(),
     );
     let has_seen = |name| fs::read_to_string(&events).unwrap().contains(name);
-    until("the watch", PATIENCE, || {
+    eventually("the watch", || {
         has_seen("before").then_some(()).ok_or_else(String::new)
-    })
-    .unwrap();
+    });
 
     let writers = start_writers(
         &[lab.node(0).client_url()],
@@ -185,10 +184,9 @@ pub fn kubeadm() {
         kubectl(node.index, "get configmap before");
     }
     kubectl(1, "create configmap after");
-    until("the end of the watch, or its next event", PATIENCE, || {
+    eventually("the end of the watch, or its next event", || {
         (has_seen("after") || watch.try_wait().unwrap().is_some())
             .then_some(())
             .ok_or_else(String::new)
-    })
-    .unwrap();
+    });
 }

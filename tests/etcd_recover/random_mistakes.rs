@@ -333,10 +333,7 @@ impl Round {
         self.story
             .push(format!("{verb}({})", output.code.unwrap_or(-1)));
         // `restart` has read files that the check did not, and names the next command.
-        let mut referrals = output
-            .stderr
-            .lines()
-            .filter_map(|it| it.trim().strip_prefix("$ "));
+        let mut referrals = lab::printed_commands(&output.stderr);
         match referrals
             .find(|it| is_start && it.contains("replace "))
             .map(|it| it.replace("kubectl-etcd_replace", "kubectl etcd-replace"))

@@ -10,9 +10,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use lab::fault::Fault;
-use lab::{
-    KubeletEndpoint, Lab, LabSpec, Node, PATIENCE, Run, Scenarios, ServiceLab, Style, until,
-};
+use lab::{KubeletEndpoint, Lab, LabSpec, Node, Run, Scenarios, ServiceLab, Style, eventually};
 
 use crate::operator::{Operator, REPLACE, etcdutl};
 use Operation::{Defrag, MoveLeader, Promote, Quota, Recover, Remove, Replace};
@@ -153,7 +151,7 @@ struct Release<'a> {
 
 impl Release<'_> {
     fn kill_after(&self, step: &str, user: &Operator, words: &[String]) {
-        let [library, log] = ["kill.so", "log"].map(|name| user.home.path().join(name));
+        let [library, log] = ["kill.so", "log"].map(|name| user.account.file(name));
         let compile = Run::new("cc")
             .args(["-shared", "-fPIC", "-xc", "-", "-o"])
             .arg(&library);
@@ -163,14 +161,18 @@ impl Release<'_> {
             .unwrap();
         // A pipe would stay open in the ssh processes that outlive the plugin.
         let file = fs::File::create(&log).unwrap();
-        let status = (user.program(self.plugin).args(words).args(&user.access))
-            .args(["--yes", "--dial-timeout=5s", "--command-timeout=10s"])
-            .env("LD_PRELOAD", library)
-            .env("KILL_AFTER", step)
-            .stdout(file.try_clone().unwrap())
-            .stderr(file)
-            .status()
-            .unwrap();
+        let status = (user
+            .account
+            .command(self.plugin)
+            .args(words)
+            .args(&user.access))
+        .args(["--yes", "--dial-timeout=5s", "--command-timeout=10s"])
+        .env("LD_PRELOAD", library)
+        .env("KILL_AFTER", step)
+        .stdout(file.try_clone().unwrap())
+        .stderr(file)
+        .status()
+        .unwrap();
         assert_eq!(
             status.signal(),
             Some(9),
@@ -271,15 +273,14 @@ impl Site {
                 lab.add_member(1, /* learner */ true).unwrap();
                 lab.run_etcd_with(1, &[("initial-cluster-state", "existing")])
                     .unwrap();
-                until("the learner's data", PATIENCE, || {
+                eventually("the learner's data", || {
                     let read = self
                         .etcdctl(1)
                         .args(["get", "--prefix", "--consistency=s", "/marker"])
                         .ok()
                         .unwrap_or_default();
                     read.contains("/marker").then_some(()).ok_or(read)
-                })
-                .unwrap();
+                });
             }
             _ => {}
         }

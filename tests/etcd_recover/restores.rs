@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use lab::{Lab, LabSpec, Output, PATIENCE, Run, ServiceLab, Style, until};
+use lab::{Lab, LabSpec, Output, PATIENCE, Run, ServiceLab, Style, eventually, until};
 use serde_json::Value;
 
 use crate::operator::{Operator, etcdutl, step};
@@ -12,14 +12,13 @@ use crate::platforms::operator;
 
 /// The remedy of the first finding, once that has the id `finding`.
 fn remedy(user: &Operator, finding: &str) -> Value {
-    let remedy = until(finding, PATIENCE, || {
+    let remedy = eventually(finding, || {
         let findings = user.health()["findings"].take();
         let is_first = findings[0]["id"] == finding && findings[0]["remedy"]["choices"].is_array();
         is_first
             .then(|| findings[0]["remedy"].clone())
             .ok_or_else(|| format!("{findings:#}"))
-    })
-    .unwrap();
+    });
     println!("{remedy:#}");
     remedy
 }
@@ -63,12 +62,7 @@ fn put(etcdctl: impl Fn() -> Run, key: &str) {
 fn assert_healthy(user: &Operator, etcdctl: impl Fn(usize) -> Run, keys: &[&str]) {
     until("a healthy cluster", 2 * PATIENCE, || {
         let report = user.health();
-        let mut findings = report["findings"].as_array().unwrap().iter();
-        let is_healthy = report["quorum"]["healthy_voters"] == 3
-            && findings.all(|it| {
-                it["severity"] == "info" || lab::OF_THE_MACHINE.iter().any(|id| it["id"] == *id)
-            });
-        is_healthy
+        lab::is_healthy(&report, 3)
             .then_some(())
             .ok_or_else(|| format!("{:#}", report["findings"]))
     })
@@ -369,7 +363,7 @@ pub fn kubeadm() {
     );
     let etcdctl = |node| lab.etcdctl_on([lab.node(node)]);
     let restore = |from: &str, to: &str, later_key: &str| {
-        let backup = user.home.path().join("backup.db");
+        let backup = user.account.file("backup.db");
         etcdctl(0)
             .args(["snapshot", "save"])
             .arg(&backup)

@@ -6,7 +6,6 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use lab::fault::Fault;
 use lab::{Lab, LabSpec, PATIENCE, Run, ServiceLab, Style, until};
 use serde_json::Value;
 
@@ -57,13 +56,13 @@ fn follow_advice(user: &Operator) -> Value {
     .unwrap();
     let plan = user.paste(&command, &[]);
     println!("{}", plan.stdout);
-    assert_eq!(plan.code, Some(4));
-    assert!(plan.stdout.contains("A complete tree was found"));
+    plan.assert_exit(4, &[]);
+    plan.assert_stdout("A complete tree was found");
     let done = user.paste(
         &command.replace("--dry-run", "--yes"),
         &["-ojson", "--wait=3m"],
     );
-    assert_eq!(done.code, Some(0));
+    done.assert_exit(0, &[]);
     assert_complete(done.json())
 }
 
@@ -100,10 +99,9 @@ fn crash_with_purged_log(outage: &Outage) -> Keys {
 fn corrupt_single_member() {
     let outage = single_member();
     let keys = crash_with_purged_log(&outage);
-    let multiref = Fault::named("multiref").unwrap();
-    outage.lab.break_(multiref, 0).unwrap();
+    outage.lab.inject("multiref", 0);
     let refusal = outage.user.expect(&["recover", "--yes"], 3, "no-source");
-    assert!(refusal.stderr.contains("recover --dry-run --salvage"));
+    refusal.assert_stderr("recover --dry-run --salvage");
     let before = fs::read(outage.lab.node(0).data_dir().join("member/snap/db")).unwrap();
 
     let report = follow_advice(&outage.user);
@@ -273,7 +271,7 @@ pub fn kubeadm() {
     assert!(before.contains("kept-4") && !before.contains("kept-0"));
     node.stop_etcd().unwrap();
     purge_first_segment(&node.data_dir());
-    lab.break_(Fault::named("multiref").unwrap(), 0).unwrap();
+    lab.inject("multiref", 0);
 
     follow_advice(&user);
     // The API server may still answer from its cache, until it has taken a write.

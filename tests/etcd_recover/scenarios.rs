@@ -2,8 +2,7 @@
 
 //! The other ways to lose a quorum.
 
-use lab::fault::Fault;
-use lab::{LabSpec, Output, PATIENCE, until};
+use lab::{LabSpec, Output, eventually};
 use serde_json::json;
 
 use crate::operator::{NO_LOSS, REPLACE, etcdutl, step};
@@ -88,7 +87,7 @@ fn recover_without(outage: &Outage, gone: &[usize]) -> Keys {
     outage.kill(gone);
     let keys = writers.stop().acknowledged;
     outage.power_off(gone);
-    until("the loss of the leader", PATIENCE, || {
+    eventually("the loss of the leader", || {
         let status = outage
             .lab
             .etcdctl_on([outage.lab.node(0)])
@@ -97,8 +96,7 @@ fn recover_without(outage: &Outage, gone: &[usize]) -> Keys {
             .unwrap()
             .stdout;
         status.contains("no leader").then_some(()).ok_or(status)
-    })
-    .unwrap();
+    });
     let names: Vec<_> = gone.iter().map(|node| outage.name(*node)).collect();
     let flags: Vec<_> = names
         .iter()
@@ -153,10 +151,7 @@ pub fn three_of_five_gone() {
 pub fn nospace_alarm() {
     let outage = Outage::new();
     let keys = outage.writers(&[0, 1, 2]).stop().acknowledged;
-    outage
-        .lab
-        .break_(Fault::named("nospace-alarm").unwrap(), 2)
-        .unwrap();
+    outage.lab.inject("nospace-alarm", 2);
     outage.kill(&[0, 1, 2]);
     outage.corrupt(&[1]);
     outage.power_off(&[2]);
@@ -166,10 +161,7 @@ pub fn nospace_alarm() {
 
 pub fn learner() {
     let outage = Outage::new();
-    outage
-        .lab
-        .break_(Fault::named("learner-stuck").unwrap(), 2)
-        .unwrap();
+    outage.lab.inject("learner-stuck", 2);
     let keys = outage.crash(&[0, 1]);
     outage.corrupt(&[0]);
     let report = outage.user.recover(&[]);
@@ -285,10 +277,7 @@ pub fn first_member_lost() {
 
 pub fn full_disk() {
     let outage = Outage::new();
-    outage
-        .lab
-        .break_(lab::fault::Fault::named("disk-full").unwrap(), 1)
-        .unwrap();
+    outage.lab.inject("disk-full", 1);
     outage.kill(&[0, 1, 2]);
     outage.corrupt(&[0, 2]);
     outage
@@ -314,7 +303,7 @@ pub fn over_ssh() {
 pub fn rehearsal() {
     let outage = Outage::new();
     let (lab, node) = (&outage.lab, outage.lab.node(0));
-    let mut command = outage.user.program("nsenter");
+    let mut command = outage.user.account.command("nsenter");
     command.arg(format!("--net=/run/netns/{}", lab.network().namespace(0)));
     command.args([
         REPLACE,
@@ -328,14 +317,13 @@ pub fn rehearsal() {
     ]);
     let output = Output::of(command.args(lab.docker_flags()));
     println!("{}{}", output.stdout, output.stderr);
-    assert_eq!(output.code, Some(0));
-    assert!(output.stdout.contains("acknowledged keys were found"));
-    until("the removal of the rehearsal", PATIENCE, || {
+    output.assert_exit(0, &[]);
+    output.assert_stdout("acknowledged keys were found");
+    eventually("the removal of the rehearsal", || {
         let names = node
             .docker(["ps", "--all", "--format={{.Names}}"])
             .ok()
             .unwrap();
         (names.trim() == "etcd").then_some(()).ok_or(names)
-    })
-    .unwrap();
+    });
 }

@@ -4,8 +4,7 @@
 
 use std::fs;
 
-use lab::fault::Fault;
-use lab::{LabSpec, PATIENCE, until};
+use lab::{LabSpec, eventually};
 
 use crate::refusals::{assert_refused, assert_refused_with};
 use crate::stand::Stand;
@@ -14,10 +13,7 @@ use crate::stand::Stand;
 fn repair_two_of_five(spec: LabSpec, before: impl Fn(&Stand)) -> String {
     let stand = Stand::of(spec.without_api().members(5));
     for node in [1, 4] {
-        stand
-            .lab
-            .break_(Fault::named("multiref").unwrap(), node)
-            .unwrap();
+        stand.lab.inject("multiref", node);
     }
     stand.lab.put("before", "the repair").unwrap();
     before(&stand);
@@ -41,8 +37,8 @@ fn repair_two_of_five(spec: LabSpec, before: impl Fn(&Stand)) -> String {
     for (command, expected) in advised.iter().zip([&remaining, "every member is healthy"]) {
         let words: Vec<_> = command.split(' ').chain(["--yes"]).collect();
         let output = stand.plain(&words);
-        assert_eq!(output.code, Some(0), "{output:?}");
-        assert!(output.stdout.contains(expected), "{output:?}");
+        output.assert_exit(0, &[]);
+        output.assert_stdout(expected);
     }
     stand.assert_whole();
     advised[0].to_owned()
@@ -74,7 +70,7 @@ fn a_first_member_that_started_over_does_not_replace_the_one_with_the_data() {
     };
     let etcdctl = |node, words: &[&str]| {
         let run = || lab.etcdctl_on([lab.node(node)]).args(words).ok();
-        until("an answer", PATIENCE, || run().map_err(|e| e.to_string())).unwrap()
+        eventually("an answer", || run().map_err(|e| e.to_string()))
     };
     // As with kubeadm, the first member bootstraps alone and the second joins it.
     let pairs = [0, 1].map(|n| format!("{}={}", lab.node(n).member_name(), lab.node(n).peer_url()));
@@ -118,7 +114,7 @@ fn a_first_member_that_started_over_does_not_replace_the_one_with_the_data() {
     lab.node(1).stop_etcd().unwrap();
     lab.node(1).start_etcd().unwrap();
     // The cached member list would give the split away.
-    fs::remove_dir_all(stand.state.path().join("cache")).unwrap();
+    fs::remove_dir_all(stand.user.file("cache")).unwrap();
     assert_split("degraded");
     assert_refused(&stand, &name, "more-data-than-here", 0, 1);
 }

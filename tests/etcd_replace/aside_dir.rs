@@ -39,12 +39,12 @@ pub fn the_data_of_a_full_disk_leaves_it(stand: &Stand) {
     on_node(stand, &["rm", &link]);
 
     let plan = stand.replace(&["plan", &name, "--aside-dir", FOLDER]);
-    assert_eq!(plan.code, Some(4), "{plan:?}");
-    assert!(plan.stdout.contains("delete the original"), "{plan:?}");
+    plan.assert_exit(4, &[]);
+    plan.assert_stdout("delete the original");
     let words = ["node", &name, "--yes", "--aside-dir", FOLDER];
     stand.run_until(&words, "\"event\":\"set-aside\"").kill();
     let output = stand.plain(&["resume"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    output.assert_exit(0, &[]);
     stand.assert_whole();
 
     let left = on_node(stand, &["ls", "/var/lib/etcd"]);
@@ -61,10 +61,9 @@ pub fn the_data_of_a_full_disk_leaves_it(stand: &Stand) {
     assert!(fs::metadata(kept.join(RECEIVED)).unwrap().len() > 100_000_000);
 
     let copy = format!("{FOLDER}/{copy}");
-    assert!(output.stdout.contains(&copy), "{output:?}");
+    output.assert_stdout(&copy);
     let words = ["cleanup", &name, "--aside-dir", FOLDER, "--confirm", &copy];
-    let output = stand.replace(&words);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    stand.replace(&words).good();
     // Only if it is empty.
     fs::remove_dir(&there).unwrap();
 }

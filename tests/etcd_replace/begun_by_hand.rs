@@ -6,8 +6,7 @@ use crate::stand::Stand;
 
 pub fn a_leftover_force_new_cluster_does_not_come_along(stand: &Stand) {
     stand.lab.node(1).docker(["stop", "etcd"]).ok().unwrap();
-    let output = stand.replace(&["node", &stand.name(1), "--yes"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    stand.replace(&["node", &stand.name(1), "--yes"]).good();
     let words = stand.inspect(1, "etcd")["Config"].to_string();
     assert!(!words.contains("force-new-cluster"), "{words}");
     stand.assert_survives_restarts(1);

@@ -37,7 +37,7 @@ fn assert_cell(stand: &Stand, entry: EntryState, process: ProcessState) {
 fn cured(stand: &Stand, entry: EntryState, process: ProcessState) {
     assert_cell(stand, entry, process);
     let output = stand.replace(&["node", &stand.name(TARGET), "--yes"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    output.assert_exit(0, &[]);
     stand.assert_whole();
 }
 
@@ -45,8 +45,8 @@ fn cured(stand: &Stand, entry: EntryState, process: ProcessState) {
 fn refused(stand: &Stand, id: &str) {
     let before = stand.picture(0, TARGET);
     let output = stand.replace(&["node", &stand.name(TARGET), "--yes"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains(&format!("({id})")), "{output:?}");
+    output.assert_exit(3, &[]);
+    output.assert_stderr(&format!("({id})"));
     assert_eq!(before, stand.picture(0, TARGET));
 }
 
@@ -162,7 +162,7 @@ pub fn listed_unstarted_crash_looping(stand: &Stand) {
         ProcessState::CrashLooping,
     );
     assert!(
-        !stand.journal().contains("\"event\":\"added\""),
+        !stand.user.journal().contains("\"event\":\"added\""),
         "the entry is kept"
     );
 }
@@ -191,7 +191,8 @@ fn not_listed_running_as_member() {
         "\"event\":\"done\",\"step\":\"stop\"",
     );
     stand.mend(TARGET);
-    let (code, said) = running.end();
+    let ended = running.end();
+    let (code, said) = (ended.code, ended.text());
     assert_eq!(code, Some(0), "{said}");
     stand.assert_whole();
 }

@@ -6,7 +6,6 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
 use lab::PATIENCE;
-use lab::fault::Fault;
 
 use crate::stand::Stand;
 
@@ -28,26 +27,19 @@ fn replaced_with_mount(mount: &str) {
     let file = stand.lab.node(1).host_path(FILE);
     fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
     let before = fs::read_to_string(&file).unwrap();
-    stand
-        .lab
-        .break_(Fault::named("multiref").unwrap(), 1)
-        .unwrap();
+    stand.lab.inject("multiref", 1);
     let container = stand.inspect(1, "etcd")["Id"].clone();
 
     let plan = stand.replace(&["plan", &stand.name(1)]);
-    assert_eq!(plan.code, Some(4), "{plan:?}");
-    assert!(
-        plan.stdout.contains(&format!("Edit \"{FILE}\"")),
-        "{plan:?}"
-    );
+    plan.assert_exit(4, &[]);
+    plan.assert_stdout(&format!("Edit \"{FILE}\""));
     assert_eq!(
         before,
         fs::read_to_string(&file).unwrap(),
         "a plan changes nothing"
     );
 
-    let output = stand.replace(&["node", &stand.name(1), "--yes"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    stand.replace(&["node", &stand.name(1), "--yes"]).good();
     stand.assert_whole();
     assert_eq!(stand.inspect(1, "etcd")["Id"], container);
     let after = fs::read_to_string(&file).unwrap();

@@ -6,7 +6,6 @@
 
 use std::process::Stdio;
 
-use lab::fault::Fault;
 use lab::{LabSpec, Leash, Scenarios};
 use serde_json::Value;
 
@@ -43,8 +42,7 @@ impl Scene {
             ),
             false => Stand::new(),
         };
-        let fault = Fault::named("multiref").unwrap();
-        stand.lab.break_(fault, TARGET).unwrap();
+        stand.lab.inject("multiref", TARGET);
         stand.lab.put("before", "kill").unwrap();
         let inspect = stand.inspect(TARGET, "etcd");
         let members = format!("{:?}", stand.lab.member_list(0).unwrap());
@@ -65,7 +63,7 @@ impl Scene {
     /// What must hold after the kill. `words` are those that the tool was begun with.
     pub fn after_kill(&self, words: &[&str], prefers_rollback: bool, point: &str) -> Came {
         let stand = &self.stand;
-        let journal = stand.journal();
+        let journal = stand.user.journal();
         let at = format!("{point}, journal: {journal}");
         if !journal.contains("\"event\":\"begun\"") {
             // Nothing was begun: there is nothing to resume, and it begins anew.

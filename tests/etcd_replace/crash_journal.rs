@@ -7,6 +7,8 @@
 
 use std::process::{Command, Stdio};
 
+use lab::User;
+
 use crate::crash::{Came, Scene, TARGET, all_are_asked_for, every_point};
 
 /// Lines that CI takes: number, from 0, what is in it, and whether to roll back after it.
@@ -19,7 +21,7 @@ fn killed_at_sync(line: usize, mark: &str, prefers_rollback: bool) -> Came {
     let name = scene.stand.name(TARGET);
     let mut words = vec!["node", &name, "--yes"];
     words.extend(access.iter().map(String::as_str));
-    let status = under_strace(&scene.stand.command(&words), line).status();
+    let status = under_strace(&scene.stand.user, &words, line).status();
     let status = status.unwrap();
     if status.code() == Some(0) {
         return Came::NotSoFar;
@@ -32,9 +34,9 @@ fn killed_at_sync(line: usize, mark: &str, prefers_rollback: bool) -> Came {
     scene.after_kill(&words, prefers_rollback, &point)
 }
 
-/// The same command, killed when it begins its sync number `line`.
-fn under_strace(tool: &Command, line: usize) -> Command {
-    let mut strace = Command::new("strace");
+/// The plugin, killed when it begins its sync number `line`.
+fn under_strace(user: &User, words: &[&str], line: usize) -> Command {
+    let mut strace = user.command("strace");
     strace
         .args(["--follow-forks", "--quiet=all", "--output=/dev/null"])
         .arg("--trace=fdatasync")
@@ -42,17 +44,10 @@ fn under_strace(tool: &Command, line: usize) -> Command {
             "--inject=fdatasync:signal=SIGKILL:when={}",
             line + 1
         ))
-        .arg(tool.get_program())
-        .args(tool.get_args())
-        .stdin(Stdio::null())
+        .arg(crate::stand::PLUGIN)
+        .args(words)
         .stdout(Stdio::null())
         .stderr(Stdio::null());
-    for (key, value) in tool.get_envs() {
-        match value {
-            Some(value) => strace.env(key, value),
-            None => strace.env_remove(key),
-        };
-    }
     strace
 }
 

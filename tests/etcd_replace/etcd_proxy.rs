@@ -20,7 +20,7 @@ use hyper::client::conn::http2::SendRequest;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use lab::{Lab, Node, PATIENCE, until};
+use lab::{Lab, Node, eventually};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio::net::{TcpListener, TcpStream, UnixStream};
@@ -242,14 +242,13 @@ fn way_into(node: &Node, socket: &std::path::Path) -> Child {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    until("the way into a node", PATIENCE, || {
+    eventually("the way into a node", || {
         if socket.exists() {
             Ok(())
         } else {
             Err("no socket".to_owned())
         }
-    })
-    .unwrap();
+    });
     child
 }
 

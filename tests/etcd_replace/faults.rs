@@ -4,9 +4,9 @@
 //! repairs it or refuses to.
 
 use lab::fault::Fault;
-use lab::{Image, LabSpec, Scenarios};
+use lab::{Image, LabSpec, Output, Scenarios};
 
-use crate::stand::{Output, Stand};
+use crate::stand::Stand;
 use crate::{advice, aside_dir, begun_by_hand, cells, refusals, would_fail};
 
 const TARGET: usize = 1;
@@ -126,14 +126,13 @@ fn run_advice(stand: &Stand, flag: &str) -> Output {
 }
 
 fn advised_repair(stand: &Stand) {
-    let output = run_advice(stand, "--yes");
-    assert_eq!(output.code, Some(0), "{output:?}");
+    run_advice(stand, "--yes").good();
     stand.assert_whole();
 }
 
 fn the_plan_names_the_loss(stand: &Stand) {
     let plan = run_advice(stand, "--dry-run");
-    assert!(plan.stdout.contains("any writes that only"), "{plan:?}");
+    plan.assert_stdout("any writes that only");
 }
 
 fn is_soak() -> bool {
@@ -182,7 +181,7 @@ fn etcd_3_5_16_is_repaired_with_a_voter() {
     assert_healthy(&stand);
     break_and_diagnose(&stand, "multiref", "db-multiref");
     let plan = stand.replace(&["plan", &stand.name(TARGET)]);
-    assert!(plan.stdout.contains("as a voter"), "{plan:?}");
+    plan.assert_stdout("as a voter");
     advised_repair(&stand);
     stand.assert_survives_restarts(TARGET);
 }

@@ -5,6 +5,8 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
+use lab::Output;
+
 use crate::stand::{PATIENT, Stand, files};
 
 #[test]
@@ -16,8 +18,8 @@ fn the_broken_member_is_replaced_and_everything_of_the_old_one_is_kept() {
     stand.lab.put("kept", "value").unwrap();
 
     let output = stand.replace(&["node", &name, "--yes"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
-    assert!(output.stdout.contains("replaced member"), "{output:?}");
+    output.assert_exit(0, &[]);
+    output.assert_stdout("replaced member");
 
     stand.assert_whole();
     stand.assert_well();
@@ -63,7 +65,7 @@ fn the_broken_member_is_replaced_and_everything_of_the_old_one_is_kept() {
     assert!(left.is_empty(), "lock and record are gone: {left:?}");
 
     // The snapshot is whole, and only its owner can read it.
-    let snapshots = stand.state.path().join("state/kubectl-etcd/snapshots");
+    let snapshots = stand.user.file("state/kubectl-etcd/snapshots");
     let snapshot = fs::read_dir(snapshots).unwrap().next().unwrap().unwrap();
     let mode = snapshot.metadata().unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
@@ -112,11 +114,9 @@ fn cleanup_refuses_a_mount(stand: &Stand, directory: &str) {
         let (before, output, after) = (state(), stand.replace(&cleanup), state());
         shell(&format!("umount {target}"));
         assert_eq!(before, after, "{source} {target}");
-        assert_eq!(output.code, Some(3), "{output:?}");
-        assert!(output.stderr.contains("(data-mount-point)"), "{output:?}");
+        output.assert_exit(3, &["(data-mount-point)"]);
     }
-    let output = stand.replace(&cleanup);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    stand.replace(&cleanup).good();
     assert_eq!(shell("ls /var/lib/etcd").trim(), "member");
 }
 
@@ -125,19 +125,14 @@ fn the_plan_says_every_command_in_full_and_changes_nothing() {
     let stand = Stand::broken("multiref", 2);
     let before = stand.picture(0, 2);
     let output = stand.replace(&["plan", &stand.name(2)]);
-    assert_eq!(output.code, Some(4), "{output:?}");
+    output.assert_exit(4, &[]);
     let list: Vec<String> = stand
         .lab
         .members()
         .iter()
         .map(|node| format!("{}={}", node.member_name(), node.peer_url()))
         .collect();
-    assert!(
-        output
-            .stdout
-            .contains(&format!("--initial-cluster={}", list.join(","))),
-        "{output:?}"
-    );
+    output.assert_stdout(&format!("--initial-cluster={}", list.join(",")));
     for command in [
         "member remove",
         "docker -H",
@@ -149,8 +144,7 @@ fn the_plan_says_every_command_in_full_and_changes_nothing() {
     assert_eq!(before, stand.picture(0, 2));
 
     // Without a terminal and without --yes it stays at the plan.
-    let output = stand.replace(&["node", &stand.name(2)]);
-    assert_eq!(output.code, Some(4), "{output:?}");
+    stand.replace(&["node", &stand.name(2)]).assert_exit(4, &[]);
     assert_eq!(before, stand.picture(0, 2));
 }
 
@@ -170,13 +164,7 @@ fn over_ssh_and_by_address() {
     let mut command = stand.command(&words.iter().map(String::as_str).collect::<Vec<_>>());
     let path = std::env::var("PATH").unwrap();
     command.env("PATH", format!("{}:{path}", ssh.wrapper_folder.display()));
-    let output = command.output().unwrap();
-    assert_eq!(
-        output.status.code(),
-        Some(0),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
+    Output::of(&mut command).good();
     stand.assert_whole();
     stand.assert_survives_restarts(0);
     stand.assert_well();

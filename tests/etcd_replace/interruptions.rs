@@ -38,9 +38,8 @@ fn a_bare_resume_remembers_the_override_and_the_choice_of_a_voter() {
         "--no-learner",
     ];
     stand.run_until(&words, "\"step\":\"snapshot\"").kill();
-    let output = stand.plain(&["resume"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
-    assert!(stand.journal().contains("\"learner\":false"));
+    stand.plain(&["resume"]).good();
+    assert!(stand.user.journal().contains("\"learner\":false"));
     stand.assert_whole();
 }
 
@@ -55,13 +54,14 @@ fn ctrl_c_stops_cleanly_and_rollback_is_as_before() {
     let before = stand.inspect(1, "etcd");
     let members = stand.lab.member_list(0).unwrap();
     let running = stand.run_until(&["node", &stand.name(1), "--yes"], "\"step\":\"stop\"");
-    let (code, said) = running.interrupt();
+    running.signal("INT");
+    let ended = running.end();
+    let (code, said) = (ended.code, ended.text());
     assert_eq!(code, Some(5), "{said}");
     assert!(said.contains("resume"), "{said}");
-    assert!(!stand.journal().contains("\"step\":\"set-aside\""));
+    assert!(!stand.user.journal().contains("\"step\":\"set-aside\""));
 
-    let output = stand.plain(&["rollback", "--yes"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    stand.plain(&["rollback", "--yes"]).good();
     let after = stand.inspect(1, "etcd");
     assert_eq!(before["Id"], after["Id"]);
     assert_eq!(before["HostConfig"], after["HostConfig"]);
@@ -72,8 +72,7 @@ fn ctrl_c_stops_cleanly_and_rollback_is_as_before() {
         format!("{:?}", stand.lab.member_list(0).unwrap())
     );
     // And from there it can be done after all.
-    let output = stand.replace(&["node", &stand.name(1), "--yes"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    stand.replace(&["node", &stand.name(1), "--yes"]).good();
     stand.assert_whole();
 }
 
@@ -87,10 +86,8 @@ fn rollback_after_the_removal_says_that_the_way_is_forward() {
         )
         .kill();
     let output = stand.plain(&["rollback", "--yes"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("resume"), "{output:?}");
-    let output = stand.plain(&["resume"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    output.assert_exit(3, &["resume"]);
+    stand.plain(&["resume"]).good();
     stand.assert_whole();
 }
 
@@ -104,18 +101,19 @@ fn another_machine_takes_over_and_the_first_process_stops_when_it_wakes_up() {
         &["node", &name, "--yes"],
         "\"event\":\"done\",\"step\":\"stop\"",
     );
-    first.freeze();
-    let state = std::mem::replace(&mut stand.state, tempfile::tempdir().unwrap());
+    first.signal("STOP");
+    let state = std::mem::replace(&mut stand.user, crate::stand::new_user());
     let output = stand.replace(&["node", &name, "--yes"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("(another-replace)"), "{output:?}");
+    output.assert_exit(3, &["(another-replace)"]);
 
     let second = stand.run_until(&["resume", &name], "\"event\":\"done\",\"step\":\"lock\"");
-    first.unfreeze();
-    let (code, said) = first.end();
+    first.signal("CONT");
+    let ended = first.end();
+    let (code, said) = (ended.code, ended.text());
     // By the lock that it lost, or because a call under way had waited too long.
     assert_eq!(code, Some(1), "{said}");
-    let (code, said) = second.end();
+    let ended = second.end();
+    let (code, said) = (ended.code, ended.text());
     assert_eq!(code, Some(0), "{said}");
     stand.assert_whole();
     drop(state);
@@ -139,8 +137,7 @@ fn a_new_member_that_lost_its_log_is_replaced_in_turn() {
     stand.lab.node(1).docker(["stop", "etcd"]).ok().unwrap();
     std::fs::remove_dir_all(stand.lab.node(1).data_dir().join("member/wal")).unwrap();
 
-    let output = stand.plain(&["resume"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    stand.plain(&["resume"]).good();
     stand.assert_whole();
     assert_ne!(entry().unwrap().hex(), lost, "it has a new id");
 }
@@ -162,12 +159,11 @@ fn a_rollback_takes_the_new_entry_away_although_the_answer_is_lost() {
     let output = stand.plain(&["rollback", "--yes"]);
     assert!(proxy.has_hit());
     drop(proxy);
-    assert_eq!(output.code, Some(0), "{output:?}");
-    assert!(output.stdout.contains("withdrawn"), "{output:?}");
+    output.assert_exit(0, &[]);
+    output.assert_stdout("withdrawn");
     assert_eq!(stand.lab.member_list(0).unwrap().len(), 2);
 
-    let output = stand.replace(&["node", &name, "--yes"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    stand.replace(&["node", &name, "--yes"]).good();
     stand.assert_whole();
     let policy = stand.inspect(1, "etcd")["HostConfig"]["RestartPolicy"]["Name"].clone();
     assert_eq!(policy, "always", "it comes back after a reboot");

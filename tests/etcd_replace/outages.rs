@@ -8,8 +8,7 @@
 use std::process::Command;
 use std::time::Duration;
 
-use lab::fault::Fault;
-use lab::{LabSpec, PATIENCE, Scenarios, until};
+use lab::{LabSpec, Scenarios, eventually};
 
 use crate::stand::Stand;
 
@@ -55,10 +54,7 @@ fn a_survivor_of_five_dies() {
     in_steps("add", |step| {
         let spec = LabSpec::named("replace-five").without_api().members(5);
         let stand = Stand::of(spec);
-        stand
-            .lab
-            .break_(Fault::named("multiref").unwrap(), TARGET)
-            .unwrap();
+        stand.lab.inject("multiref", TARGET);
         let (code, said) = survivor_dies(&stand, step);
         let alive = stand.lab.etcdctl_on([0, 3, 4].map(|n| stand.lab.node(n)));
         // Longer than an election, should the dead one have led.
@@ -74,7 +70,8 @@ fn survivor_dies(stand: &Stand, step: &str) -> (Option<i32>, String) {
     let mark = format!("\"event\":\"step\",\"step\":\"{step}\"");
     let running = stand.run_until(&["node", &stand.name(TARGET), "--yes"], &mark);
     stand.lab.node(SURVIVOR).stop_etcd().unwrap();
-    let (code, said) = running.end();
+    let ended = running.end();
+    let (code, said) = (ended.code, ended.text());
     println!("survivor dead at {step}: {code:?}");
     (code, said)
 }
@@ -84,12 +81,11 @@ fn comes_back(stand: &Stand, step: &str, code: Option<i32>) {
     stand.lab.node(SURVIVOR).start_etcd().unwrap();
     let others = stand.lab.members().iter();
     let others: Vec<_> = others.filter(|node| node.index != TARGET).collect();
-    until("health of all but the target", PATIENCE, || {
+    eventually("health of all but the target", || {
         let health = stand.lab.etcdctl_on(others.iter().copied());
         let done = health.args(["endpoint", "health"]).ok();
         done.map_err(|error| error.to_string())
-    })
-    .unwrap();
+    });
     goes_on(stand, step, code);
 }
 
@@ -121,7 +117,8 @@ fn the_targets_network_is_cut() {
         link(&stand, "down");
         std::thread::sleep(Duration::from_secs(8));
         link(&stand, "up");
-        let (code, said) = running.end();
+        let ended = running.end();
+        let (code, said) = (ended.code, ended.text());
         println!("network cut at {step}: {code:?}");
         assert!(matches!(code, Some(0 | 1 | 3)), "{step}: {said}");
         goes_on(&stand, step, code);

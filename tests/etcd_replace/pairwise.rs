@@ -6,8 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use lab::LabSpec;
-use lab::fault::Fault;
+use lab::{LabSpec, Output};
 
 use crate::stand::Stand;
 
@@ -35,10 +34,7 @@ fn replaced((version, members, leads, over_ssh): (&str, usize, bool, bool)) {
         (leader, vec!["--even-if-healthy".to_owned()])
     } else {
         let target = (leader + 1) % members;
-        stand
-            .lab
-            .break_(Fault::named("multiref").unwrap(), target)
-            .unwrap();
+        stand.lab.inject("multiref", target);
         (target, Vec::new())
     };
     words.splice(
@@ -53,9 +49,8 @@ fn replaced((version, members, leads, over_ssh): (&str, usize, bool, bool)) {
         command.args(stand.sockets());
         command
     };
-    let output = command.output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(0), "{version} {members}: {said}");
+    let output = Output::of(&mut command);
+    assert_eq!(output.code, Some(0), "{version} {members}: {output:?}");
     stand.assert_whole();
     stand.assert_survives_restarts(target);
 }

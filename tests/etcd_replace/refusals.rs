@@ -7,8 +7,7 @@
 use std::fs;
 use std::process::Command;
 
-use lab::fault::Fault;
-use lab::{LabSpec, PATIENCE, until};
+use lab::{LabSpec, PATIENCE, eventually};
 use planner::RefusalId;
 
 use crate::stand::Stand;
@@ -31,8 +30,8 @@ pub fn assert_refused_with(
     let mut words = vec!["node", name, "--yes"];
     words.extend(flags);
     let output = stand.replace(&words);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains(&format!("({id})")), "{output:?}");
+    output.assert_exit(3, &[]);
+    output.assert_stderr(&format!("({id})"));
     assert!(output.stderr.contains("hint: "), "a remedy: {output:?}");
     assert_eq!(before, stand.picture(asked, target), "{id}");
     output.stderr
@@ -51,19 +50,15 @@ pub fn quorum_lost_says_how_to_start_the_members(stand: &Stand) {
     assert!(!text.contains("replace restart "), "{text}");
     assert!(text.contains("recover --dry-run"), "{text}");
     let check = stand.replace(&["recover", "--dry-run"]);
-    assert!(check.stderr.contains("replace restart "), "{check:?}");
+    check.assert_stderr("replace restart ");
 }
 
 #[test]
 fn nospace_on_a_survivor_does_not_prevent_a_replacement() {
     let stand = Stand::broken("multiref", 2);
-    stand
-        .lab
-        .break_(Fault::named("nospace-alarm").unwrap(), 0)
-        .unwrap();
+    stand.lab.inject("nospace-alarm", 0);
     let output = stand.replace(&["node", &stand.name(2), "--yes"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
-    assert!(output.stderr.contains("still rejects writes"), "{output:?}");
+    output.assert_exit(0, &["still rejects writes"]);
 }
 
 #[test]
@@ -71,7 +66,7 @@ fn another_member_was_added_and_never_started() {
     let stand = Stand::broken("multiref", 2);
     // The broken one blocks an add on 3.4, so it goes first, by hand.
     stand.lab.remove_member(2).unwrap();
-    until("a stranger in the list", PATIENCE, || {
+    eventually("a stranger in the list", || {
         let add = stand.lab.etcdctl_on([stand.lab.node(0)]);
         let add = add.args(["member", "add", "stranger", "--learner"]);
         let asked = add.arg("--peer-urls=https://127.0.0.1:9").ok();
@@ -81,8 +76,7 @@ fn another_member_was_added_and_never_started() {
         } else {
             Err(format!("{asked:?} {members:?}"))
         }
-    })
-    .unwrap();
+    });
     assert_refused(&stand, &stand.name(2), "unstarted-member", 0, 2);
 }
 
@@ -149,8 +143,7 @@ fn an_engine_that_cannot_be_reached(stand: &Stand) {
     let mut words = vec!["node", &member, "--yes"];
     words.extend(others.iter().map(String::as_str));
     let output = stand.plain(&words);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("(node-unreachable)"), "{output:?}");
+    output.assert_exit(3, &["(node-unreachable)"]);
     // Where the machine is gone for good: the removal and the distribution's own join.
     for command in [
         "remove etcd-n2 --destroyed etcd-n2",
@@ -171,12 +164,8 @@ fn the_container_is_gone(stand: &Stand) {
         .unwrap();
     let before = stand.picture(0, 1);
     let output = stand.replace(&["node", &stand.lab.node(1).member_name(), "--yes"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("(process-absent)"), "{output:?}");
-    assert!(
-        output.stderr.contains("remove etcd-n2 --destroyed etcd-n2"),
-        "{output:?}"
-    );
+    output.assert_exit(3, &["(process-absent)"]);
+    output.assert_stderr("remove etcd-n2 --destroyed etcd-n2");
     assert_eq!(before, stand.picture(0, 1));
 }
 
@@ -201,16 +190,14 @@ fn a_stray_container_does_not_hide_the_member() {
     let words = ["create", "--name", "etcd-backup", &image];
     let stray = node.docker(words).arg("/usr/local/bin/etcd");
     stray.arg("--version").ok().unwrap();
-    let output = stand.replace(&["node", &stand.name(1), "--yes"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    stand.replace(&["node", &stand.name(1), "--yes"]).good();
     stand.assert_whole();
 }
 
 pub fn a_database_held_by_another_process_is_put_back_as_it_was(stand: &Stand) {
     let before = stand.inspect(1, "etcd");
     let output = stand.replace(&["node", &stand.name(1), "--yes"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("(data-in-use)"), "{output:?}");
+    output.assert_exit(3, &["(data-in-use)"]);
     let after = stand.inspect(1, "etcd");
     assert_eq!(before["Id"], after["Id"]);
     assert_eq!(before["HostConfig"], after["HostConfig"]);
@@ -226,16 +213,14 @@ pub fn a_disk_that_became_read_only(stand: &Stand) {
 fn wrong_names_and_flags_are_usage_in_one_line() {
     let mut stand = Stand::new();
     let output = stand.replace(&["plan", "nobody"]);
-    assert_eq!(output.code, Some(2), "{output:?}");
-    assert!(output.stderr.contains("\"nobody\""), "{output:?}");
+    output.assert_exit(2, &["\"nobody\""]);
     assert!(
         output.stderr.contains(&stand.name(0)),
         "the known names: {output:?}"
     );
     let output = stand.plain(&["plan", "x", "--context", "nowhere"]);
-    assert_eq!(output.code, Some(2), "{output:?}");
-    let output = stand.replace(&["resume"]);
-    assert_eq!(output.code, Some(2), "{output:?}");
+    output.assert_exit(2, &[]);
+    stand.replace(&["resume"]).assert_exit(2, &[]);
     stand.lab.only_looked();
 }
 
@@ -334,20 +319,14 @@ fn two_members_of_one_name() {
         made.flag("initial-cluster", &list);
     });
     healthy(&stand);
-    stand
-        .lab
-        .break_(Fault::named("multiref").unwrap(), 1)
-        .unwrap();
+    stand.lab.inject("multiref", 1);
     assert_refused(&stand, &stand.name(1), "duplicate-names", 0, 1);
 }
 
 #[test]
 fn a_survivor_with_force_new_cluster() {
     let stand = Stand::broken("leftover-force-new-cluster", 0);
-    stand
-        .lab
-        .break_(Fault::named("multiref").unwrap(), 1)
-        .unwrap();
+    stand.lab.inject("multiref", 1);
     let text = assert_refused(&stand, &stand.name(1), "survivor-force-new-cluster", 2, 1);
     assert!(text.contains("--unset-arg force-new-cluster"), "{text}");
 }
@@ -378,10 +357,7 @@ fn another_replacement_is_in_progress(stand: &Stand) {
 #[test]
 fn survivors_whose_data_differs() {
     let stand = Stand::broken("diverged-data", 0);
-    stand
-        .lab
-        .break_(Fault::named("multiref").unwrap(), 1)
-        .unwrap();
+    stand.lab.inject("multiref", 1);
     let text = assert_refused(&stand, &stand.name(1), "hash-unequal", 0, 1);
     assert!(text.contains("snapshot save"), "{text}");
 }
@@ -395,7 +371,7 @@ fn a_survivor_marked_corrupt(stand: &Stand) {
 
 /// A file system of 64 kB for the snapshot: there is not even room for the beginning.
 fn no_room_for_the_snapshot(stand: &Stand) {
-    let folder = stand.state.path().join("small");
+    let folder = stand.user.file("small");
     fs::create_dir(&folder).unwrap();
     let mount = Command::new("mount")
         .args(["-t", "tmpfs", "-o", "size=64k", "tmpfs"])
@@ -408,8 +384,7 @@ fn no_room_for_the_snapshot(stand: &Stand) {
     let output = stand.replace(&[&["node", &stand.name(1), "--yes"][..], &flags].concat());
     let unmounted = Command::new("umount").arg(&folder).status().unwrap();
     assert!(unmounted.success());
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("(snapshot-no-room)"), "{output:?}");
+    output.assert_exit(3, &["(snapshot-no-room)"]);
     assert_eq!(before, stand.picture(0, 1));
 }
 
@@ -425,10 +400,7 @@ fn an_image_whose_version_cannot_be_read() {
         "/own/etcd".clone_into(&mut made.command[0]);
     });
     healthy(&stand);
-    stand
-        .lab
-        .break_(Fault::named("multiref").unwrap(), 1)
-        .unwrap();
+    stand.lab.inject("multiref", 1);
     let text = assert_refused(&stand, &stand.name(1), "image-version-unknown", 0, 1);
     assert!(text.contains("--trust-image-version"), "{text}");
 }
@@ -436,7 +408,7 @@ fn an_image_whose_version_cannot_be_read() {
 fn a_helper_that_is_not_there_or_does_not_run(stand: &Stand) {
     let flags = ["--helper-binary", "/nowhere/helper"];
     assert_refused_with(stand, &stand.name(1), &flags, "no-helper", 0, 1);
-    let file = stand.state.path().join("helper");
+    let file = stand.user.file("helper");
     fs::write(&file, "no program").unwrap();
     let flags = ["--helper-binary", file.to_str().unwrap()];
     assert_refused_with(stand, &stand.name(1), &flags, "helper-failed", 0, 1);

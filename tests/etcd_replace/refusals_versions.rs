@@ -5,7 +5,6 @@
 use std::fs;
 
 use lab::LabSpec;
-use lab::fault::Fault;
 use lab::setup::{EtcdBinaries, EtcdRelease};
 
 use crate::refusals::assert_refused;
@@ -17,10 +16,7 @@ fn broken(version: &str) -> Stand {
     let name = format!("replace-{}", version.replace('.', "-"));
     let spec = LabSpec::named(name).without_api().etcd(version).unwrap();
     let stand = Stand::of(spec);
-    stand
-        .lab
-        .break_(Fault::named("multiref").unwrap(), TARGET)
-        .unwrap();
+    stand.lab.inject("multiref", TARGET);
     stand
 }
 
@@ -64,7 +60,7 @@ fn an_image_older_than_the_cluster() {
 #[test]
 fn an_image_two_minor_versions_newer() {
     let stand = Stand::broken("multiref", TARGET);
-    let file = stand.state.path().join("etcd");
+    let file = stand.user.file("etcd");
     fs::write(&file, "#!/bin/sh\necho 'etcd Version: 3.6.4'\n").unwrap();
     let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
     fs::set_permissions(&file, mode).unwrap();

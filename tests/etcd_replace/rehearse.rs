@@ -2,37 +2,27 @@
 
 //! `rehearse`: on the engine of a node, in that node's network, where 127.0.0.1 is the engine's.
 
-use std::process::{Child, Command, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::process::Command;
 
-use lab::{Leash, PATIENCE};
+use lab::{Output, Running};
 use serde_json::Value;
 
-use crate::stand::{Output, Stand, collect};
+use crate::stand::{PLUGIN, Stand};
 
 /// The engine that rehearsals are held on.
 const ON: usize = 0;
 
 fn command(stand: &Stand, words: &[&str]) -> Command {
     let node = stand.lab.node(ON);
-    let plugin = stand.command(&[]);
     let namespace = stand.lab.network().namespace(ON);
-    let mut command = Command::new("nsenter");
+    let mut command = stand.user.command("nsenter");
     command
         .arg(format!("--net=/run/netns/{namespace}"))
         .arg("--")
-        .arg(plugin.get_program())
+        .arg(PLUGIN)
         .arg("rehearse")
         .args(["--on", &node.docker_host()])
-        .args(words)
-        .stdin(Stdio::null());
-    for (name, value) in plugin.get_envs() {
-        match value {
-            Some(value) => command.env(name, value),
-            None => command.env_remove(name),
-        };
-    }
+        .args(words);
     command
 }
 
@@ -57,29 +47,11 @@ fn belongings(stand: &Stand) -> Vec<String> {
 }
 
 /// Starts one and waits until the engine has `mark` among its containers' names.
-fn begun(stand: &Stand, words: &[&str], mark: &str) -> (Leash, thread::JoinHandle<String>) {
-    let mut child = command(stand, words)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let said = collect(&mut child);
-    let mut child = Leash::from(child);
-    let deadline = Instant::now() + 2 * PATIENCE;
-    while !belongings(stand).iter().any(|name| name.contains(mark)) {
-        if child.try_wait().unwrap().is_some() {
-            panic!("it ended before {mark}: {}", said.join().unwrap());
-        }
-        assert!(Instant::now() < deadline, "no {mark}");
-        thread::sleep(Duration::from_millis(50));
-    }
-    (child, said)
-}
-
-fn interrupt(child: &Child) {
-    let id = child.id().to_string();
-    let sent = Command::new("kill").args(["-INT", &id]).status().unwrap();
-    assert!(sent.success());
+fn begun(stand: &Stand, words: &[&str], mark: &str) -> Running {
+    Running::start(&mut command(stand, words)).until(mark, || {
+        std::thread::sleep(std::time::Duration::from_millis(50));
+        belongings(stand).iter().any(|name| name.contains(mark))
+    })
 }
 
 #[test]
@@ -88,17 +60,17 @@ fn with_no_cluster_at_all_it_shows_the_whole_replacement_and_leaves_nothing() {
     let before = belongings(&stand);
     let image = stand.lab.image().to_owned();
     let output = rehearse(&stand, &["--image", &image]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    output.assert_exit(0, &[]);
     for words in ["rehearsed", "set aside", "re-create", "verify"] {
         assert!(output.stdout.contains(words), "{words}: {output:?}");
     }
-    assert!(output.stdout.contains("multiple references"), "{output:?}");
+    output.assert_stdout("multiple references");
     assert_eq!(before, belongings(&stand));
 
     // It is no replacement of the user's.
     let history = stand.plain(&["history"]);
-    assert!(history.stderr.contains("no run"), "{history:?}");
-    let folders = stand.state.path().join("state/kubectl-etcd/rehearsals");
+    history.assert_stderr("no run");
+    let folders = stand.user.file("state/kubectl-etcd/rehearsals");
     assert_eq!(std::fs::read_dir(folders).unwrap().count(), 0);
     stand.lab.only_looked();
 }
@@ -109,7 +81,7 @@ fn it_is_like_the_real_cluster_with_its_data_and_can_be_kept() {
     let before = belongings(&stand);
     let list = stand.lab.etcdctl(&["member", "list"]).unwrap().stdout;
     stand.lab.put("of-the-real-one", "yes").unwrap();
-    let snapshot = stand.state.path().join("snapshot.db");
+    let snapshot = stand.user.file("snapshot.db");
     let snapshot = snapshot.to_str().unwrap();
     stand
         .lab
@@ -130,7 +102,7 @@ fn it_is_like_the_real_cluster_with_its_data_and_can_be_kept() {
     ];
     words.extend(access.iter().map(String::as_str));
     let output = rehearse(&stand, &words);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    output.assert_exit(0, &[]);
     let report: Value = serde_json::from_str(&output.stdout).unwrap();
     let members = stand.lab.members();
     assert_eq!(report["schema"], "kubectl-etcd/rehearsal/v1");
@@ -162,21 +134,13 @@ fn it_is_like_the_real_cluster_with_its_data_and_can_be_kept() {
 
     // What was kept stays until it is named.
     let id = report["id"].as_str().unwrap();
-    assert!(
-        output.stderr.contains(&format!("--remove {id}")),
-        "{output:?}"
-    );
+    output.assert_stderr(&format!("--remove {id}"));
     let missing = rehearse(&stand, &["--image", "nowhere:1"]);
-    assert!(
-        missing.stderr.contains(&format!("{id} was kept")),
-        "{missing:?}"
-    );
+    missing.assert_stderr(&format!("{id} was kept"));
     assert_ne!(before, belongings(&stand));
-    let removed = rehearse(&stand, &["--remove", id]);
-    assert_eq!(removed.code, Some(0), "{removed:?}");
+    rehearse(&stand, &["--remove", id]).good();
     assert_eq!(before, belongings(&stand));
-    let again = rehearse(&stand, &["--remove", id]);
-    assert_eq!(again.code, Some(2), "{again:?}");
+    rehearse(&stand, &["--remove", id]).assert_exit(2, &[]);
 }
 
 #[test]
@@ -186,10 +150,10 @@ fn ctrl_c_in_the_middle_leaves_nothing() {
     let image = stand.lab.image().to_owned();
     // While the cluster comes up; and in the middle of the replacement.
     for mark in ["rehearsal-", "-kubectl-etcd-lock"] {
-        let (mut child, said) = begun(&stand, &["--image", &image], mark);
-        interrupt(&child);
-        let code = child.wait().unwrap().code();
-        let said = said.join().unwrap();
+        let child = begun(&stand, &["--image", &image], mark);
+        child.signal("INT");
+        let ended = child.end();
+        let (code, said) = (ended.code, ended.text());
         assert_eq!(code, Some(5), "{said}");
         assert!(said.contains("removing the rehearsal's cluster"), "{said}");
         assert_eq!(before, belongings(&stand), "{said}");
@@ -202,17 +166,15 @@ fn what_a_killed_rehearsal_left_is_removed_by_the_next_and_a_running_one_is_not(
     let mut stand = Stand::new();
     let before = belongings(&stand);
     let image = stand.lab.image().to_owned();
-    let (mut child, said) = begun(&stand, &["--image", &image], "rehearsal-");
+    let child = begun(&stand, &["--image", &image], "rehearsal-");
     // Another one now leaves it alone.
     let other = rehearse(&stand, &["--image", "nowhere:1"]);
-    assert_eq!(other.code, Some(3), "{other:?}");
+    other.assert_exit(3, &[]);
     assert!(!other.stderr.contains("was killed"), "{other:?}");
     assert_ne!(before, belongings(&stand));
-    child.kill().unwrap();
-    child.wait().unwrap();
-    said.join().unwrap();
+    child.kill();
     let next = rehearse(&stand, &["--image", "nowhere:1"]);
-    assert!(next.stderr.contains("was killed"), "{next:?}");
+    next.assert_stderr("was killed");
     assert_eq!(before, belongings(&stand), "{next:?}");
     stand.lab.only_looked();
 }
@@ -222,13 +184,7 @@ fn a_missing_image_is_one_refusal_that_names_it_and_the_command() {
     let mut stand = Stand::new();
     let before = belongings(&stand);
     let output = rehearse(&stand, &["--image", "registry.invalid/etcd:v9"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(
-        output
-            .stderr
-            .contains("docker pull registry.invalid/etcd:v9"),
-        "{output:?}"
-    );
+    output.assert_exit(3, &["docker pull registry.invalid/etcd:v9"]);
     assert_eq!(output.stderr.matches("error:").count(), 1, "{output:?}");
     assert_eq!(before, belongings(&stand));
 

@@ -4,8 +4,7 @@
 
 use std::time::Duration;
 
-use lab::fault::Fault;
-use lab::{LabSpec, Output, PATIENCE, Writers, until};
+use lab::{LabSpec, Output, Writers, eventually};
 use serde_json::Value;
 
 use crate::stand::Stand;
@@ -31,11 +30,10 @@ fn members_are_removed_without_losing_a_write() {
     ] {
         case(&stand);
         let before = writers.acknowledged();
-        until("another acknowledged write", PATIENCE, || {
+        eventually("another acknowledged write", || {
             let has_written = writers.acknowledged() > before;
             has_written.then_some(()).ok_or_else(String::new)
-        })
-        .unwrap();
+        });
     }
     let written = writers.stop();
     println!("{} writes acknowledged", written.acknowledged.len());
@@ -63,7 +61,7 @@ fn run(stand: &Stand, arguments: &str, code: i32, phrases: &[&str]) {
     let output = Output::of(stand.command(&[]).args(shlex::split(arguments).unwrap()));
     let text = output.stdout + &output.stderr;
     println!("$ etcd-replace {arguments}\n{text}");
-    assert_eq!(output.code, Some(code), "{}", output.stderr);
+    output.assert_exit(code, &[]);
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     for phrase in phrases {
         assert!(text.contains(phrase), "{phrase:?} is missing");
@@ -84,13 +82,12 @@ fn health(stand: &Stand, access: &str) -> Value {
 /// Waits until health advises a command that starts with `start`, and returns it.
 fn advice(stand: &Stand, access: &str, start: &str) -> String {
     let verb = start.split(' ').next().unwrap();
-    until(&format!("the advice `{start}`"), PATIENCE, || {
+    eventually(&format!("the advice `{start}`"), || {
         let report = health(stand, access);
         let mut commands = lab::advised(&report, verb).into_iter();
         let command = commands.find(|command| command.starts_with(start));
         command.ok_or_else(|| format!("{:#}", report["findings"]))
     })
-    .unwrap()
 }
 
 #[track_caller]
@@ -132,8 +129,7 @@ fn a_member_that_its_peers_reach_is_not_gone(stand: &Stand) {
 fn two_of_five_are_gone(stand: &Stand) {
     let (lab, access) = (&stand.lab, endpoint(stand));
     for node in [3, 4] {
-        lab.break_(Fault::named("node-drop").unwrap(), node)
-            .unwrap();
+        lab.inject("node-drop", node);
     }
     let [first, second] = ["remove etcd-n4", "remove etcd-n5"].map(|it| advice(stand, &access, it));
     let unconfirmed = format!("remove etcd-n4 --yes {access}");
@@ -159,14 +155,13 @@ fn removed_machines_come_back(stand: &Stand) {
     run(stand, &format!("{retire} --yes"), 0, &[]);
     assert_retired(stand, 4);
     // Directly after the reconnection, `node` can still find the address unreachable and refuse.
-    until("a plan that is not refused", PATIENCE, || {
+    eventually("a plan that is not refused", || {
         let words = shlex::split(&format!("{join} --dry-run")).unwrap();
         let plan = Output::of(stand.command(&[]).args(words));
         (plan.code == Some(PLANNED))
             .then_some(())
             .ok_or(plan.stdout + &plan.stderr)
-    })
-    .unwrap();
+    });
     run(stand, &format!("{join} --yes"), 0, &[]);
     assert_members(stand, &[0, 1, 2, 3]);
 }

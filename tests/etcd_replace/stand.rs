@@ -4,19 +4,14 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{BufRead as _, BufReader};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::process::Command;
 
-pub use lab::Output;
-use lab::fault::Fault;
-use lab::{Lab, LabSpec, Leash, Node, PATIENCE, SharedLab, until};
+use lab::{Lab, LabSpec, Node, Output, PATIENCE, Running, SharedLab, User, eventually};
 use serde_json::Value;
 
-const PLUGIN: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
+pub const PLUGIN: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
 
 /// For what takes its time on a busy test machine: log-ins by ssh, a look at everything.
 pub const PATIENT: [&str; 2] = ["--dial-timeout=5s", "--command-timeout=15s"];
@@ -24,7 +19,7 @@ pub const PATIENT: [&str; 2] = ["--dial-timeout=5s", "--command-timeout=15s"];
 /// A lab in its healthy state, and a state folder of this test's own.
 pub struct Stand {
     pub lab: SharedLab,
-    pub state: tempfile::TempDir,
+    pub user: User,
 }
 
 impl Stand {
@@ -35,16 +30,13 @@ impl Stand {
     pub fn of(spec: LabSpec) -> Self {
         Self {
             lab: Lab::one_of(spec, 3).unwrap(),
-            state: tempfile::tempdir().unwrap(),
+            user: new_user(),
         }
     }
 
     pub fn broken(fault: &str, node: usize) -> Self {
         let stand = Self::new();
-        stand
-            .lab
-            .break_(Fault::named(fault).unwrap(), node)
-            .unwrap();
+        stand.lab.inject(fault, node);
         stand
     }
 
@@ -58,23 +50,14 @@ impl Stand {
     }
 
     fn command_of(&self, program: &Path, words: &[&str]) -> Command {
-        let mut command = lab::user_command(program, self.state.path());
-        command
-            .args(words)
-            .env("XDG_STATE_HOME", self.state.path().join("state"))
-            .env("XDG_CACHE_HOME", self.state.path().join("cache"))
-            .env("XDG_CONFIG_HOME", self.state.path().join("config"));
+        let mut command = self.user.command(program);
+        command.args(words);
         command
     }
 
     /// etcd-health with just these words.
     pub fn health(&self, words: &[&str]) -> Command {
-        let health = lab::built(
-            PLUGIN.as_ref(),
-            "kubectl-etcd_health",
-            "kubectl-etcd-health",
-        );
-        self.command_of(&health.unwrap(), words)
+        self.command_of(lab::health_binary(), words)
     }
 
     /// Runs etcd-health with access through the sockets and JSON output.
@@ -89,10 +72,7 @@ impl Stand {
 
     /// Runs the plugin with access through the sockets.
     pub fn replace(&self, words: &[&str]) -> Output {
-        let access = self.sockets();
-        let mut all: Vec<&str> = words.to_vec();
-        all.extend(access.iter().map(String::as_str));
-        self.plain(&all)
+        Output::of(self.command(words).args(self.sockets()))
     }
 
     /// Runs the plugin with just these words.
@@ -116,50 +96,17 @@ impl Stand {
 
     /// Starts the plugin and returns when the journal shows `mark`.
     pub fn run_until(&self, words: &[&str], mark: &str) -> Running {
-        let mut command = self.command(words);
-        command.args(self.sockets());
-        self.start_until(&mut command, mark)
+        self.start_until(self.command(words).args(self.sockets()), mark)
     }
 
     /// Starts a command and returns when the journal shows `mark`.
     pub fn start_until(&self, command: &mut Command, mark: &str) -> Running {
-        let mut child = command
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let said = collect(&mut child);
-        let mut child = Leash::from(child);
-        let deadline = Instant::now() + 2 * PATIENCE;
-        while !self.journal().contains(mark) {
-            let ended = child.try_wait().unwrap();
-            assert!(
-                ended.is_none(),
-                "it ended with {ended:?} before {mark}: {}",
-                said.join().unwrap()
-            );
-            assert!(Instant::now() < deadline, "no {mark} in {}", self.journal());
-            thread::sleep(Duration::from_millis(5));
-        }
-        Running { child, said }
-    }
-
-    /// All journals, one after the other.
-    pub fn journal(&self) -> String {
-        let runs = self.state.path().join("state/kubectl-etcd/replace");
-        let Ok(folders) = fs::read_dir(runs) else {
-            return String::new();
-        };
-        folders
-            .filter_map(|folder| fs::read_to_string(folder.ok()?.path().join("journal.jsonl")).ok())
-            .collect()
+        Running::start(command).until(mark, || self.user.count(mark) > 0)
     }
 
     /// Takes the last line of the one journal away, as a machine that lost its power would.
     pub fn lose_last_journal_line(&self) -> String {
-        let runs = self.state.path().join("state/kubectl-etcd/replace");
-        let folder = fs::read_dir(runs).unwrap().next().unwrap().unwrap();
-        let path = folder.path().join("journal.jsonl");
+        let path = self.user.runs().next().unwrap().join("journal.jsonl");
         let text = fs::read_to_string(&path).unwrap();
         let last = text.lines().last().unwrap().to_owned();
         fs::write(&path, &text[..text.len() - last.len() - 1]).unwrap();
@@ -178,7 +125,7 @@ impl Stand {
     /// etcd-health exits with 0; a slow disk of the test machine is no news.
     pub fn assert_well(&self) {
         let output = self.diagnose(&["--fail-on=degraded"]);
-        assert_eq!(output.code, Some(0), "{output:?}");
+        output.assert_exit(0, &[]);
         let report = output.json();
         let healthy = report["healthy_members"].as_array().unwrap().len();
         assert_eq!(healthy, self.lab.members().len(), "{report}");
@@ -217,19 +164,14 @@ impl Stand {
     /// Waits until the list has this name for the member of a node.
     pub fn wait_listed_as(&self, node: usize, name: &str) {
         let url = self.lab.node(node).peer_url();
-        until(
-            &format!("the name \"{name}\" in the list"),
-            PATIENCE,
-            || {
-                let members = self.lab.member_list(0).map_err(|error| error.to_string())?;
-                let entry = members.iter().find(|m| m.peer_urls.contains(&url));
-                match entry {
-                    Some(entry) if entry.name == name => Ok(()),
-                    _ => Err(format!("{members:?}")),
-                }
-            },
-        )
-        .unwrap();
+        eventually(&format!("the name \"{name}\" in the list"), || {
+            let members = self.lab.member_list(0).map_err(|error| error.to_string())?;
+            let entry = members.iter().find(|m| m.peer_urls.contains(&url));
+            match entry {
+                Some(entry) if entry.name == name => Ok(()),
+                _ => Err(format!("{members:?}")),
+            }
+        });
     }
 
     pub fn inspect(&self, node: usize, container: &str) -> Value {
@@ -276,6 +218,15 @@ impl Stand {
             files: files(&self.lab.node(target).data_dir()),
         }
     }
+}
+
+/// A user whose XDG directories are not the default ones.
+pub fn new_user() -> User {
+    let user = User::default();
+    let [state, cache, config] = ["state", "cache", "config"].map(|name| user.file(name));
+    user.env("XDG_STATE_HOME", state)
+        .env("XDG_CACHE_HOME", cache)
+        .env("XDG_CONFIG_HOME", config)
 }
 
 /// See [`Stand::picture`].
@@ -327,66 +278,4 @@ pub fn inspect(node: &Node, container: &str) -> Value {
     let text = node.docker(["inspect", container]).ok().unwrap();
     let mut list: Value = serde_json::from_str(&text).unwrap();
     list[0].take()
-}
-
-/// A plugin at work.
-pub struct Running {
-    child: Leash,
-    said: thread::JoinHandle<String>,
-}
-
-impl Running {
-    /// kill -9.
-    pub fn kill(mut self) -> String {
-        self.child.kill().unwrap();
-        self.child.wait().unwrap();
-        self.said.join().unwrap()
-    }
-
-    /// Freezes it, as a laptop that sleeps does.
-    pub fn freeze(&self) {
-        self.signal("-STOP");
-    }
-
-    /// Lets it go on.
-    pub fn unfreeze(&self) {
-        self.signal("-CONT");
-    }
-
-    fn signal(&self, signal: &str) {
-        let id = self.child.id().to_string();
-        let sent = Command::new("kill").args([signal, &id]).status().unwrap();
-        assert!(sent.success());
-    }
-
-    /// Waits until it has ended; returns the exit code and what was said.
-    pub fn end(mut self) -> (Option<i32>, String) {
-        let status = self.child.wait().unwrap();
-        (status.code(), self.said.join().unwrap())
-    }
-
-    /// Ctrl-C; returns the exit code and what was said.
-    pub fn interrupt(mut self) -> (Option<i32>, String) {
-        self.signal("-INT");
-        let status = self.child.wait().unwrap();
-        (status.code(), self.said.join().unwrap())
-    }
-}
-
-/// Everything that it says, once it has ended.
-pub fn collect(child: &mut Child) -> thread::JoinHandle<String> {
-    let stderr = child.stderr.take().unwrap();
-    let mut stdout = child.stdout.take().unwrap();
-    thread::spawn(move || {
-        let err = thread::spawn(move || {
-            BufReader::new(stderr)
-                .lines()
-                .map_while(Result::ok)
-                .collect::<Vec<_>>()
-                .join("\n")
-        });
-        let mut text = String::new();
-        let _ = std::io::Read::read_to_string(&mut stdout, &mut text);
-        text + &err.join().unwrap()
-    })
 }

@@ -3,8 +3,7 @@
 //! A second cluster on the same nodes, as kubespray's etcd-events: other ports and data, and here even the same
 //! member names.
 
-use lab::fault::Fault;
-use lab::{Node, PATIENCE, until};
+use lab::{Node, eventually};
 
 use crate::stand::Stand;
 
@@ -51,10 +50,9 @@ fn with_events() -> Stand {
 
 /// What the second cluster tells once it answers.
 fn members_there(stand: &Stand) -> String {
-    until("the second cluster", PATIENCE, || {
+    eventually("the second cluster", || {
         events(stand).ok_or_else(|| "it does not answer".to_owned())
     })
-    .unwrap()
 }
 
 /// The second cluster is whole and answers more, so it is looked at first.
@@ -62,8 +60,7 @@ fn members_there(stand: &Stand) -> String {
 fn a_broken_member_is_joined_to_its_own_cluster() {
     let stand = with_events();
     let before = members_there(&stand);
-    let multiref = Fault::named("multiref").unwrap();
-    stand.lab.break_(multiref, TARGET).unwrap();
+    stand.lab.inject("multiref", TARGET);
 
     let output = stand.replace(&["node", &stand.name(TARGET), "--yes"]);
     assert_eq!(output.code, Some(2), "the node has two: {output:?}");
@@ -72,14 +69,12 @@ fn a_broken_member_is_joined_to_its_own_cluster() {
     let address = stand.lab.node(TARGET).address;
     let healthy = format!("{address}:2382");
     let output = stand.replace(&["node", &healthy, "--yes"]);
-    assert_eq!(output.code, Some(3), "{output:?}");
-    assert!(output.stderr.contains("(target-healthy)"), "{output:?}");
+    output.assert_exit(3, &["(target-healthy)"]);
 
     let broken = format!("{address}:2380");
     let running = stand.run_until(&["node", &broken, "--yes"], "\"step\":\"add\"");
     running.kill();
-    let output = stand.plain(&["resume"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    stand.plain(&["resume"]).good();
     stand.assert_whole();
     assert_eq!(before, members_there(&stand), "nobody came or went there");
 }

@@ -5,7 +5,7 @@
 use std::fs;
 use std::net::Ipv4Addr;
 
-use lab::{PATIENCE, until};
+use lab::{PATIENCE, eventually};
 
 use crate::refusals::assert_refused_with;
 use crate::stand::Stand;
@@ -31,12 +31,11 @@ fn docker(stand: &Stand, verb: &str) {
 }
 
 fn wait_for_log(stand: &Stand, text: &str) {
-    until(text, PATIENCE, || {
+    eventually(text, || {
         let log = stand.lab.node(TARGET).etcd_log(50);
         let log = log.map_err(|error| error.to_string())?;
         log.contains(text).then_some(()).ok_or(log)
-    })
-    .unwrap();
+    });
 }
 
 /// Gives the node another address until it is dropped, because healing does not restore addresses.
@@ -92,7 +91,7 @@ fn a_node_with_a_new_address() {
     let flag = text.rsplit('`').nth(1).unwrap();
     assert_eq!(flag, "--even-if-would-fail");
     let plan = stand.replace(&["plan", &stand.name(TARGET), flag]);
-    assert_eq!(plan.code, Some(4), "{plan:?}");
+    plan.assert_exit(4, &[]);
     assert!(data == fs::read(&database).unwrap(), "the database changed");
 
     drop(moved);
@@ -127,10 +126,7 @@ fn a_missing_key_and_a_rejected_flag() {
     docker(&stand, "stop");
     fs::rename(&elsewhere, &key).unwrap();
     let text = assert_would_fail(&stand, &[], &error);
-    let commands: Vec<_> = text
-        .lines()
-        .filter_map(|l| l.trim().strip_prefix("$ "))
-        .collect();
+    let commands: Vec<_> = lab::printed_commands(&text).collect();
     let [start, health] = commands[..] else {
         panic!("{text}");
     };
@@ -140,13 +136,11 @@ fn a_missing_key_and_a_rejected_flag() {
         .split(' ')
         .next()
         .unwrap();
-    let output = stand.replace(&["restart", name, "--yes"]);
-    assert_eq!(output.code, Some(0), "{output:?}");
+    stand.replace(&["restart", name, "--yes"]).good();
     stand.lab.wait_healthy(PATIENCE).unwrap();
     let flags = health.strip_prefix("kubectl-etcd_health ").unwrap();
     let words: Vec<_> = flags.split(' ').chain(["--fail-on=degraded"]).collect();
-    let output = lab::Output::of(&mut stand.health(&words));
-    assert_eq!(output.code, Some(0), "{output:?}");
+    lab::Output::of(&mut stand.health(&words)).good();
     assert_eq!(stand.lab.member_list(0).unwrap(), members);
 
     stand.lab.make_follower(TARGET).unwrap();

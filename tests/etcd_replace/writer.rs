@@ -20,7 +20,7 @@ fn replace_under_writes(stand: &Stand, target: usize, flags: &[&str]) -> Output 
     let writers = Writers::start(&urls, &tls, LANES, Duration::from_millis(20)).unwrap();
     let output = stand.replace(&[&["node", &stand.name(target), "--yes"], flags].concat());
     let written = writers.stop();
-    assert_eq!(output.code, Some(0), "{output:?}");
+    output.assert_exit(0, &[]);
     stand.assert_whole();
     println!(
         "{} writes acknowledged, {} failed, longest wait {:.2?}",

@@ -59,7 +59,7 @@ impl Killed {
     fn assert_exact(&self, inputs: &[PathBuf]) -> Output {
         let file = inputs[0].with_extension("db");
         let ran = salvage(Some(RELEASE), inputs, &file, &[]);
-        assert_eq!(ran.code, Some(0), "{}{}", ran.stdout, ran.stderr);
+        ran.assert_exit(0, &[]);
         let acknowledged = &self.client.acknowledged;
         let claim = format!("as of revision {}.", acknowledged.revision());
         let words: Vec<_> = ran.stdout.split_whitespace().collect();
@@ -100,21 +100,21 @@ fn a_member_that_cannot_start_is_salvaged_and_a_loss_needs_consent() {
     overwrite(&db_of(&data), 0, &[0; 2 * PAGE_BYTES]);
     let before = fs::read(db_of(&data)).unwrap();
     let ran = killed.assert_exact(std::slice::from_ref(&data));
-    assert!(ran.stdout.contains("  secrets\n"), "{}", ran.stdout);
+    ran.assert_stdout("  secrets\n");
     assert!(!ran.stdout.contains("acknowledged"), "{}", ran.stdout);
     assert!(before == fs::read(db_of(&data)).unwrap());
     let file = data.with_extension("db");
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o77, 0);
     let again = salvage(Some(RELEASE), std::slice::from_ref(&data), &file, &[]);
-    assert!(again.code == Some(2) && again.stderr.contains("already exists"));
+    again.assert_exit(2, &["already exists"]);
 
     let file = killed.path("without-etcd.db");
     let ran = salvage(None, &[data], &file, &["-ojson", "--accept-data-loss"]);
-    assert_eq!(ran.code, Some(0), "{}", ran.stderr);
+    ran.assert_exit(0, &[]);
     let revision = acknowledged.revision() - UNCOMMITTED;
     assert_eq!(number(&ran.json()["revision"]), revision);
     assert_eq!(number(&ran.json()["writes_left_out"]), UNCOMMITTED);
-    assert!(ran.stderr.contains("--etcd-binary"), "{}", ran.stderr);
+    ran.assert_stderr("--etcd-binary");
     assert!(served(&start_restored(RELEASE, &file)) == acknowledged.state_at(revision));
 
     let data = killed.copy("bad-checksum");
@@ -133,8 +133,8 @@ fn a_member_that_cannot_start_is_salvaged_and_a_loss_needs_consent() {
     let file = killed.path("refused.db");
     let ran = salvage(Some(RELEASE), std::slice::from_ref(&data), &file, &[]);
     assert!(ran.code == Some(3) && !file.exists(), "{}", ran.stdout);
-    assert!(ran.stdout.contains("Keys may be missing"), "{}", ran.stdout);
-    assert!(ran.stderr.contains("--accept-data-loss"), "{}", ran.stderr);
+    ran.assert_stdout("Keys may be missing");
+    ran.assert_stderr("--accept-data-loss");
     killed.assert_exact(&[data, killed.path("backup.db")]);
 
     // The log still has the newest objects.
@@ -177,7 +177,7 @@ fn authentication_stays_on_and_is_never_dropped_and_clusters_are_not_mixed() {
     overwrite(&db_of(&data), 0, &[0; 2 * PAGE_BYTES]);
     let file = killed.path("auth.db");
     let ran = salvage(Some(RELEASE), std::slice::from_ref(&data), &file, &[]);
-    assert_eq!(ran.code, Some(0), "{}{}", ran.stdout, ran.stderr);
+    ran.assert_exit(0, &[]);
     let restored = crate::command::restore(RELEASE, &file, &[]);
     let report = db_report::inspect(&restored, &Default::default(), &|_| ()).unwrap();
     let state = report.database.unwrap().state.unwrap();

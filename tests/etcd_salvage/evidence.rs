@@ -352,7 +352,7 @@ fn a_defragmentation_after_an_alarm() {
         let case = recorded.damaged(|bytes| *bytes = defragmented[..end].to_vec());
         assert_refused(&case.run(&[ACCEPT]), "--auth-was-off");
         let ran = case.run(&[ACCEPT, "--auth-was-off"]);
-        assert_eq!(ran.code, Some(0), "{}", ran.stderr);
+        ran.assert_exit(0, &[]);
         // Without a tree, those two values cannot be told from damaged ones.
         let mut state = served(&start_restored(release, &case.file()));
         for key in ["tar", "snapshot"] {

@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
-use lab::{Output, PATIENCE, until};
+use lab::{Output, eventually};
 
 use crate::bolt::{put, write_leaf};
 use crate::operated::{Case, Recorded};
@@ -33,15 +33,14 @@ pub fn a_hangup_leaves_nothing(case: &Case<'_>) {
         .args(["--default-signal=HUP", PLUGIN, "salvage", "--etcd-binary"])
         .arg(&etcd);
     let ran = Output::of(command.args(&case.inputs).arg(output.path().join("out.db")));
-    assert!(ran.stderr.contains("stopped by SIGHUP"), "{}", ran.stderr);
+    ran.assert_stderr("stopped by SIGHUP");
     assert_eq!(fs::read_dir(output.path()).unwrap().count(), 0);
     let pid = fs::read_to_string(etcd.with_extension("pid")).unwrap();
-    until("the replay to end", PATIENCE, || {
+    eventually("the replay to end", || {
         let running =
             fs::read_to_string(format!("/proc/{}/cmdline", pid.trim())).unwrap_or_default();
         running.is_empty().then_some(()).ok_or(running)
-    })
-    .unwrap();
+    });
 }
 
 pub fn too_many_records_are_a_clear_error(recorded: &Recorded) {
@@ -53,9 +52,5 @@ pub fn too_many_records_are_a_clear_error(recorded: &Recorded) {
     let mut command = Command::new("prlimit");
     command.args(["--data=80000000", PLUGIN, "salvage"]);
     let ran = Output::of(command.args(&case.inputs).arg(case.file()));
-    assert!(
-        ran.code == Some(1) && ran.stderr.contains("too many records"),
-        "{}",
-        ran.stderr
-    );
+    ran.assert_exit(1, &["too many records"]);
 }

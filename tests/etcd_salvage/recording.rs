@@ -7,7 +7,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use lab::{PATIENCE, until};
+use lab::eventually;
 
 use crate::client::{Acknowledged, Client};
 use crate::etcd::{Etcd, binaries, db_of, free_port};
@@ -160,11 +160,10 @@ impl Cluster {
         let index = |etcd: &Etcd, name: &str| etcd.status()[name].take();
         let last = index(&self.members[0], "raftIndex");
         for member in &self.members[1..] {
-            until("the member to apply its log", PATIENCE, || {
+            eventually("the member to apply its log", || {
                 let applied = index(member, "raftAppliedIndex");
                 (applied == last).then_some(()).ok_or(applied.to_string())
-            })
-            .unwrap();
+            });
         }
     }
 

@@ -61,7 +61,7 @@ fn a_transaction_that_reads_an_earlier_revision_has_its_original_outcome() {
         for database in [fs::read(db_of(&data)).unwrap(), old, Vec::new()] {
             fs::write(db_of(&data), database).unwrap();
             let (ran, result) = run(release, &[&data], &[]);
-            assert_eq!(ran.code, Some(0), "{}{}", ran.stdout, ran.stderr);
+            ran.assert_exit(0, &[]);
             assert_eq!(Bolt(&result).state(), served(etcd));
         }
     }
@@ -82,7 +82,7 @@ fn the_oldest_keys_stay_deleted_or_need_consent() {
         etcd.compact(etcd.revision());
         let data = copy(&cluster, "data");
         let (ran, result) = run(release, &[&data], &[]);
-        assert_eq!(ran.code, Some(0), "{}{}", ran.stdout, ran.stderr);
+        ran.assert_exit(0, &[]);
         assert_eq!(Bolt(&result).state(), served(etcd));
 
         let mut bytes = fs::read(db_of(&data)).unwrap();
@@ -141,7 +141,7 @@ fn an_input_that_is_newer_without_any_put_is_not_ignored() {
             "authentication data",
         );
         let (ran, result) = run(release, &[&closed, &backup], &accept);
-        assert_eq!(ran.code, Some(0), "{}", ran.stderr);
+        ran.assert_exit(0, &[]);
         assert_eq!(Bolt(&result).pairs("auth")["authEnabled"], [1]);
 
         cluster.restore(&first.with_extension("db"));
@@ -165,7 +165,7 @@ fn a_write_that_a_forced_start_removed_from_the_log_is_kept_or_reported() {
     let expected = served(&etcd);
     etcd.stop();
     let (ran, result) = run(release, &[&data], &[]);
-    assert_eq!(ran.code, Some(0), "{}{}", ran.stdout, ran.stderr);
+    ran.assert_exit(0, &[]);
     assert_eq!(Bolt(&result).state(), expected);
 
     fs::remove_file(db_of(&data)).unwrap();
@@ -215,7 +215,7 @@ fn a_transaction_that_a_newer_release_denies_needs_consent() {
     for database in [old, Vec::new()] {
         fs::write(db_of(&data), database).unwrap();
         let (ran, result) = run(release, &[&data], &[]);
-        assert_eq!(ran.code, Some(0), "{}{}", ran.stdout, ran.stderr);
+        ran.assert_exit(0, &[]);
         assert!(Bolt(&result).state().contains_key("own"));
 
         let (ran, result) = run(newer, &[&data], &[]);
@@ -224,7 +224,7 @@ fn a_transaction_that_a_newer_release_denies_needs_consent() {
     }
     let file = directory.path().join("out.db");
     let ran = salvage(Some(newer), &[data], &file, &["--accept-data-loss"]);
-    assert_eq!(ran.code, Some(0), "{}", ran.stderr);
+    ran.assert_exit(0, &[]);
     let review = fs::read_to_string(file.with_extension("db.review.txt")).unwrap();
     assert!(
         review.starts_with("own\t") && review.lines().count() == 1,
@@ -256,7 +256,7 @@ fn a_new_log_does_not_replace_the_old_database_beside_it() {
                 "holds 3 writes that the result may lack",
             );
             let (ran, result) = run(release, &[&data], &["--auth-was-off", "--accept-data-loss"]);
-            assert_eq!(ran.code, Some(0), "{}{}", ran.stdout, ran.stderr);
+            ran.assert_exit(0, &[]);
             assert_eq!(Bolt(&result).state(), expected);
         }
     }

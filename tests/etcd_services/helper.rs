@@ -38,7 +38,7 @@ fn a_member_is_replaced_with_the_arm64_helper() {
             operator.shell(TARGET, &format!("! flock --nonblock {database} true"));
         }));
         let is_gone = || emulators().is_empty().then_some(()).ok_or_else(emulators);
-        lab::until("the helper's exit", lab::PATIENCE, is_gone).unwrap();
+        lab::eventually("the helper's exit", is_gone);
     });
 }
 

@@ -2,11 +2,14 @@
 
 //! A lab, and what its operator does from a workstation.
 
-use std::fs;
+use std::ffi::OsStr;
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use lab::{Leash, Output, PATIENCE, Run, ServiceLab, Style, Writers, until};
+use lab::{
+    Output, PATIENCE, Run, ServiceLab, Style, User, Writers, eventually, health_binary, until,
+};
 use serde_json::Value;
 
 pub const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
@@ -14,15 +17,6 @@ const TIMEOUTS: [(&str, &str); 2] = [
     ("ETCDCTL_DIAL_TIMEOUT", "10s"),
     ("ETCDCTL_COMMAND_TIMEOUT", "20s"),
 ];
-
-pub fn health_binary() -> String {
-    let binary = lab::built(
-        REPLACE.as_ref(),
-        "kubectl-etcd_health",
-        "kubectl-etcd-health",
-    );
-    binary.unwrap().display().to_string()
-}
 
 /// The steps at which to cut the power: all of them in the soak test, and otherwise `usual`.
 pub fn power_cut_steps(usual: &'static str) -> Vec<&'static str> {
@@ -34,15 +28,14 @@ pub fn power_cut_steps(usual: &'static str) -> Vec<&'static str> {
 
 pub struct Operator {
     pub lab: ServiceLab,
-    home: tempfile::TempDir,
+    user: User,
 }
 
 impl Operator {
     pub fn new<const N: usize>(name: &str, styles: [Style; N]) -> Self {
-        Self {
-            lab: ServiceLab::up(name, &styles).unwrap(),
-            home: tempfile::tempdir().unwrap(),
-        }
+        let lab = ServiceLab::up(name, &styles).unwrap();
+        let user = User::default().env("PATH", lab.search_path());
+        Self { lab, user }
     }
 
     #[track_caller]
@@ -50,10 +43,9 @@ impl Operator {
         self.lab.shell(node, script).unwrap()
     }
 
-    pub fn command(&self, program: &str, arguments: &str) -> Command {
-        let mut command = lab::user_command(program, self.home.path());
+    pub fn command(&self, program: impl AsRef<OsStr>, arguments: &str) -> Command {
+        let mut command = self.user.command(program);
         command
-            .env("PATH", self.lab.search_path())
             .envs(TIMEOUTS)
             .args(shlex::split(arguments).unwrap());
         command
@@ -63,18 +55,12 @@ impl Operator {
     #[track_caller]
     pub fn replace(&self, arguments: &str, code: i32, phrases: &[&str]) {
         let output = Output::of(&mut self.command(REPLACE, arguments));
-        let text = output.stdout + &output.stderr;
-        println!("$ etcd-replace {arguments}\n{text}");
-        assert_eq!(output.code, Some(code));
-        assert!(!text.contains(Style::TOKEN));
-        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        for phrase in phrases {
-            assert!(text.contains(phrase), "{phrase:?} is missing");
-        }
+        println!("$ etcd-replace {arguments}\n{}", output.text());
+        assert!(!output.expect(code, phrases).contains(Style::TOKEN));
     }
 
     /// Runs a plugin on a node, without any access flag.
-    pub fn on_node(&self, node: usize, binary: &str, arguments: &str) -> lab::Done {
+    pub fn on_node(&self, node: usize, binary: impl AsRef<Path>, arguments: &str) -> lab::Done {
         let path = self.lab.install(node, binary.as_ref()).unwrap();
         let run = self
             .lab
@@ -92,7 +78,7 @@ impl Operator {
     /// The JSON report over ssh. Only one node is named.
     pub fn health(&self) -> Value {
         let arguments = format!("-o json --ssh ubuntu@{}", self.lab.node(2).address);
-        let output = Output::of(&mut self.command(&health_binary(), &arguments));
+        let output = Output::of(&mut self.command(health_binary(), &arguments));
         assert!(!output.stdout.contains(Style::TOKEN));
         output.json()
     }
@@ -107,32 +93,16 @@ impl Operator {
         base::shell::join(words.unwrap().iter().map(String::as_str)) + " --yes"
     }
 
-    fn journals(&self) -> String {
-        let runs = fs::read_dir(self.home.path().join(".local/state/kubectl-etcd/replace"));
-        let runs = runs.into_iter().flatten().flatten();
-        runs.filter_map(|run| fs::read_to_string(run.path().join("journal.jsonl")).ok())
-            .collect()
-    }
-
     /// Suspends a replacement once it has begun `step`, calls `event`, and lets it run to its end.
     /// Returns whether it succeeded.
     pub fn interrupt(&self, arguments: &str, step: &str, event: impl FnOnce()) -> bool {
-        let count = || {
-            self.journals()
-                .matches(&format!(r#""step":"{step}""#))
-                .count()
-        };
-        let before = count();
-        let mut child = Leash::from(self.command(REPLACE, arguments).spawn().unwrap());
-        while count() == before {
-            assert_eq!(child.try_wait().unwrap(), None, "it ended before {step}");
-            std::thread::sleep(Duration::from_millis(5));
-        }
-        let pid = child.id().to_string();
-        Run::new("kill").args(["-STOP", &pid]).ok().unwrap();
+        let mut command = self.command(REPLACE, arguments);
+        let mark = format!(r#""step":"{step}""#);
+        let running = self.user.start_until(&mut command, &mark);
+        running.signal("STOP");
         event();
-        Run::new("kill").args(["-CONT", &pid]).ok().unwrap();
-        child.wait().unwrap().success()
+        running.signal("CONT");
+        running.end().code == Some(0)
     }
 
     /// Follows the advice, cuts the node's power at `step`, and resumes.
@@ -175,13 +145,12 @@ impl Operator {
         let (configuration, old_members) =
             (self.configuration(node), lab.member_list(other).unwrap());
         // Keys of an earlier round must not hide a lost write.
-        until("the deletion of old keys", PATIENCE, || {
+        eventually("the deletion of old keys", || {
             lab.etcdctl(other)
                 .args(["del", "/writer/", "--prefix"])
                 .ok()
                 .map_err(|error| error.to_string())
-        })
-        .unwrap();
+        });
         let urls = [lab.node(other).client_url()];
         let writers =
             Writers::start(&urls, &lab.client_files(), 1, Duration::from_millis(100)).unwrap();
@@ -224,24 +193,19 @@ impl Operator {
         assert!(
             !Run::new("grep")
                 .args(["-rqF", Style::TOKEN])
-                .arg(self.home.path())
+                .arg(self.user.home.path())
                 .try_it()
         );
     }
 
     /// Health has no warning, except about the test machine and the repairs just made.
     pub fn assert_healthy(&self) {
-        until("a healthy report", PATIENCE, || {
+        eventually("a healthy report", || {
             let report = self.health();
             let mut findings = report["findings"].as_array().unwrap().iter();
-            let is_expected = |finding: &Value| {
-                finding["severity"] == "info"
-                    || lab::OF_THE_MACHINE.iter().any(|id| finding["id"] == *id)
-            };
             findings
-                .find(|finding| !is_expected(finding))
+                .find(|finding| lab::is_problem(finding))
                 .map_or(Ok(()), |finding| Err(format!("{finding:#}")))
-        })
-        .unwrap();
+        });
     }
 }

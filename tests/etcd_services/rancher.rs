@@ -2,11 +2,11 @@
 
 //! RKE2 and k3s. These are STAND-INS unless `LAB_RKE2_BINARY` or `LAB_K3S_BINARY` names a binary.
 
-use lab::Scenarios;
 use lab::Style::{K3s, Rke2};
+use lab::{Scenarios, health_binary};
 use serde_json::{Value, json};
 
-use crate::operator::{Operator, REPLACE, health_binary, power_cut_steps};
+use crate::operator::{Operator, REPLACE, power_cut_steps};
 
 const REFUSED: i32 = 3;
 const PLANNED: i32 = 4;
@@ -84,15 +84,14 @@ fn k3s_servers_rejoin_their_cluster() {
         .find(|member| member.name.starts_with("n1-"))
         .unwrap()
         .hex();
-    lab::until("the removal", lab::PATIENCE, || {
+    lab::eventually("the removal", || {
         operator
             .lab
             .etcdctl(1)
             .args(["member", "remove", &id])
             .ok()
             .map_err(|error| error.to_string())
-    })
-    .unwrap();
+    });
     // Rancher's own restore needs its first node to stay without a `server` setting.
     operator.shell(
         0,
@@ -128,7 +127,7 @@ fn http_endpoints_are_read(operator: &Operator) {
     assert_eq!(report["skipped_checks"], json!([]));
 
     // One node cannot reach the loopback addresses of the others.
-    let local = operator.on_node(0, &health_binary(), "-o json").stdout;
+    let local = operator.on_node(0, health_binary(), "-o json").stdout;
     let local: Value = serde_json::from_str(&local).unwrap();
     let skipped = &local["skipped_checks"][0];
     assert_eq!(
@@ -139,7 +138,7 @@ fn http_endpoints_are_read(operator: &Operator) {
     let mut nodes: Vec<_> = names.map(|name| &name.as_str().unwrap()[..2]).collect();
     nodes.sort_unstable();
     assert_eq!(nodes, ["n2", "n3"]);
-    let text = operator.on_node(0, &health_binary(), "-o wide").stdout;
+    let text = operator.on_node(0, health_binary(), "-o wide").stdout;
     assert!(text.contains("Not checked on n"), "{text}");
 }
 
@@ -217,7 +216,7 @@ fn the_server_is_awaited(operator: &Operator) {
 #[test]
 fn rke2_servers_rejoin_their_cluster() {
     let operator = Operator::new("rke2", [Rke2; 3]);
-    let report = operator.on_node(0, &health_binary(), "-o json --fail-on=degraded");
+    let report = operator.on_node(0, health_binary(), "-o json --fail-on=degraded");
     assert!(
         report.success && !report.stdout.contains("process-not-a-member"),
         "{report:?}"
@@ -250,7 +249,7 @@ fn rke2_servers_rejoin_their_cluster() {
     {
         operator.shell(0, "rm -rf /etc/rancher/rke2/config.yaml.d");
         operator.lab.corrupt(0).unwrap();
-        let report = operator.on_node(0, &health_binary(), "-o json").stdout;
+        let report = operator.on_node(0, health_binary(), "-o json").stdout;
         assert!(
             report.contains("journalctl --unit rke2-server")
                 && report.contains("etcd-replace node")

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use lab::Style::{K3s, Rke2};
-use lab::{Output, PATIENCE, Scenarios, Style, Writers, until};
+use lab::{Output, PATIENCE, Scenarios, Style, Writers, eventually, health_binary, until};
 use serde_json::Value;
 
 use crate::operator::{Operator, REPLACE};
@@ -67,7 +67,7 @@ fn probes_leave_no_false_evidence(operator: &Operator) {
     for _ in 0..20 {
         operator.health();
     }
-    operator.on_node(0, &crate::operator::health_binary(), "-o json");
+    operator.on_node(0, health_binary(), "-o json");
     let log = operator.shell(
         1,
         "journalctl -q -u k3s; cat /var/log/pods/*/etcd/* || true",
@@ -176,8 +176,8 @@ fn cure_first_server(name: &str, style: Style, snapshot_count: u32) {
         &format!("yes | head -c 1M >{}/member/snap/db", style.data_dir()),
     );
 
-    let health = crate::operator::health_binary();
-    let alone = operator.on_node(0, &health, "-o json").stdout;
+    let health = health_binary();
+    let alone = operator.on_node(0, health, "-o json").stdout;
     let alone: Value = serde_json::from_str(&alone).unwrap();
     assert_eq!(alone["quorum"]["healthy_voters"], 2, "{alone:#}");
     let recovery = operator.on_node(0, REPLACE, "recover --salvage --yes");
@@ -186,7 +186,7 @@ fn cure_first_server(name: &str, style: Style, snapshot_count: u32) {
         "{recovery:?}"
     );
     let report = until("the advice", PATIENCE, || {
-        let report = Output::of(&mut operator.command(&health, "-o json --ssh n1")).json();
+        let report = Output::of(&mut operator.command(health, "-o json --ssh n1")).json();
         assert_eq!(report["quorum"]["healthy_voters"], 2, "{report:#}");
         let plan = report["plan"].to_string();
         plan.contains("etcd-replace node")
@@ -219,14 +219,13 @@ fn fill(operator: &Operator) {
 fn cure_full_database(name: &str, style: Style) {
     let operator = &Operator::new(name, [style; 3]);
     fill(operator);
-    until("the restarts", PATIENCE, || {
+    eventually("the restarts", || {
         // The workload keeps writing, although each start disarms an alarm.
         let _ = operator.lab.fill(30..31);
         // That write waits while the servers are down, so one look after it would miss every restart.
         let wait = r#"timeout 20 sh -c "while pgrep -f '^(etcd|k3s server) --config'; do sleep 0.2; done""#;
         operator.lab.shell(2, wait).map_err(|it| it.to_string())
-    })
-    .unwrap();
+    });
     let report = operator.health();
     assert_eq!(ids(&report)[0], "alarm-nospace", "{:#}", report["findings"]);
     follow_plan(operator, &report);

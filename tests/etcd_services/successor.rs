@@ -41,7 +41,7 @@ fn the_successor_of_a_lost_machine_joins_at_another_address() {
     });
     let output = Output::of(operator.command(REPLACE, &removal.unwrap()).arg("--yes"));
     println!("{}{}", output.stderr, output.stdout);
-    assert_eq!(output.code, Some(0));
+    output.assert_exit(0, &[]);
     let mut lines = output.stdout.lines();
     let join = lines.find_map(|line| line.split_once(" node NEW_NAME"));
     let address = lab.node(NEW).address.to_string();

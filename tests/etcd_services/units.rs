@@ -2,10 +2,10 @@
 
 //! Units that run the etcd binary. Each node of a cluster has a different style.
 
-use lab::Leash;
 use lab::Style::{ConfigFile, Debian, Etcdadm, Kubeasz, Kubespray, Rpm};
+use lab::{Leash, health_binary};
 
-use crate::operator::{Operator, REPLACE, health_binary, power_cut_steps};
+use crate::operator::{Operator, REPLACE, power_cut_steps};
 
 const REFUSED: i32 = 3;
 
@@ -31,7 +31,7 @@ fn kubespray_debian_and_kubeasz_members_are_replaced() {
     });
 
     operator.lab.corrupt(1).unwrap();
-    let report = operator.on_node(1, &health_binary(), "-o json").stdout;
+    let report = operator.on_node(1, health_binary(), "-o json").stdout;
     for phrase in [
         "failed (exit status 2)",
         "journalctl --unit etcd",

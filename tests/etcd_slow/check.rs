@@ -4,7 +4,7 @@
 
 use std::time::Instant;
 
-use lab::Output;
+use lab::{Output, User};
 use serde_json::{Value, json};
 
 pub const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
@@ -23,15 +23,10 @@ const SERIES: &[&str] = &[
 ];
 
 pub fn health(name: &str, path: &str, access: &[&str]) -> Value {
-    let binary = lab::built(
-        REPLACE.as_ref(),
-        "kubectl-etcd_health",
-        "kubectl-etcd-health",
-    )
-    .unwrap();
-    let (home, start) = (tempfile::tempdir().unwrap(), Instant::now());
-    let mut command = lab::user_command(binary.to_str().unwrap(), home.path());
-    let report = Output::of(command.env("PATH", path).args(["-o", "json"]).args(access)).json();
+    let user = User::default().env("PATH", path);
+    let mut command = user.command(lab::health_binary());
+    let start = Instant::now();
+    let report = Output::of(command.args(["-o", "json"]).args(access)).json();
     let is_measured = report["observation"]["members"][0]["measurement"].is_object();
     println!(
         "{name}: {:.1?}, measured: {is_measured}, {:#?}",

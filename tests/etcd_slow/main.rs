@@ -11,7 +11,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use check::{assert_first, health, warnings};
-use lab::{Lab, LabSpec, Leash, Output, Writers};
+use lab::{Lab, LabSpec, Leash, Output, User, Writers};
 use site::{FAULTY, Site};
 
 /// The fault, the first finding, and a part of its cause.
@@ -56,15 +56,8 @@ fn the_printed_command_cures_a_slow_leader() {
         .as_str()
         .unwrap();
     let words = shlex::split(command.strip_prefix("kubectl etcd-replace ").unwrap()).unwrap();
-    let home = tempfile::tempdir().unwrap();
-    let mut paste = lab::user_command(check::REPLACE, home.path());
-    let output = Output::of(
-        paste
-            .env("PATH", site.lab.search_path())
-            .args(words)
-            .arg("--yes"),
-    );
-    assert_eq!(output.code, Some(0), "{output:?}");
+    let user = User::default().env("PATH", site.lab.search_path());
+    Output::of(user.command(check::REPLACE).args(words).arg("--yes")).good();
     let cured = site.median_write();
     println!("median write: {healthy:?} healthy, {slow:?} slow, {cured:?} after `{command}`");
     assert!(slow > 3 * healthy && cured <= 3 * healthy);

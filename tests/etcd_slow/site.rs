@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant};
 
 use lab::setup::ReferenceClient;
-use lab::{PATIENCE, ServiceLab, Style, Writers, until};
+use lab::{PATIENCE, ServiceLab, Style, Writers, eventually};
 use serde_json::Value;
 
 pub const FAULTY: usize = 2;
@@ -74,14 +74,13 @@ impl Site {
             .ok()
             .unwrap();
         let id = status.split(", ").nth(1).unwrap();
-        until("the transfer of the leadership", PATIENCE, || {
+        eventually("the transfer of the leadership", || {
             let has_moved =
                 (0..3).any(|from| self.lab.etcdctl(from).args(["move-leader", id]).try_it());
             has_moved
                 .then_some(())
                 .ok_or_else(|| "no member accepted it".to_owned())
-        })
-        .unwrap();
+        });
     }
 
     /// Measured through a member that has no fault.

@@ -54,7 +54,7 @@ fn a_pattern_covers_the_nodes_of_the_context(user: &Workstation) {
         .args(["config", "current-context"])
         .ok()
         .unwrap();
-    let directory = user.home.path().join(".config/kubectl-etcd/contexts");
+    let directory = user.account.file(".config/kubectl-etcd/contexts");
     fs::create_dir_all(&directory).unwrap();
     fs::write(
         directory.join(format!("{}.yaml", context.trim())),
@@ -65,7 +65,7 @@ fn a_pattern_covers_the_nodes_of_the_context(user: &Workstation) {
 }
 
 fn a_failed_login_is_a_short_error(user: &Workstation) {
-    let known_hosts = user.home.path().join("known_hosts");
+    let known_hosts = user.account.file("known_hosts");
     let unknown = format!(
         "-oUserKnownHostsFile={} -oStrictHostKeyChecking=ask",
         known_hosts.display()
@@ -98,7 +98,7 @@ fn a_failed_login_is_a_short_error(user: &Workstation) {
         &["cannot become root"],
     );
     assert!(!known_hosts.exists());
-    assert_eq!(user.journal(), "");
+    assert_eq!(user.account.journal(), "");
 }
 
 fn sudo_asks_once_on_a_terminal(user: &Workstation) {

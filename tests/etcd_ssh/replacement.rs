@@ -1,10 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::fs::{self, File};
-use std::time::{Duration, Instant};
+use std::fs;
 
-use lab::fault::Fault;
-use lab::{Leash, PATIENCE, Run, Scenarios};
+use lab::{Run, Running, Scenarios};
 
 use crate::workstation::{Workstation, expect};
 
@@ -24,9 +22,7 @@ fn the_advised_replacement_survives_dropped_connections() {
 
 fn repair(step: &str) {
     let user = Workstation::new();
-    user.lab
-        .break_(Fault::named("multiref").unwrap(), TARGET)
-        .unwrap();
+    user.lab.inject("multiref", TARGET);
     user.lab.put("written", "before").unwrap();
     user.allow_only_ssh();
     let ssh = format!("--ssh ubuntu@{}", user.lab.node(0).address);
@@ -47,7 +43,7 @@ fn repair(step: &str) {
 
     drop_connections(&user, &format!("node {advice} --yes"), "snapshot");
     expect(&mut user.replace("rollback --yes"), 0, &[]);
-    fs::remove_dir_all(user.home.path().join(".local/state")).unwrap();
+    fs::remove_dir_all(user.account.file(".local/state")).unwrap();
 
     let (is_finished, output) = drop_connections(&user, &format!("node {advice} --yes"), step);
     // The last step can be over before the connections are.
@@ -88,20 +84,12 @@ fn repair(step: &str) {
 /// Kills the plugin's ssh clients when `step` starts. Returns whether it succeeded, and its output.
 fn drop_connections(user: &Workstation, arguments: &str, step: &str) -> (bool, String) {
     user.take_ssh_calls();
-    let path = user.home.path().join("output");
-    let file = File::create(&path).unwrap();
-    let mut command = user.replace(arguments);
-    command.stdout(file.try_clone().unwrap()).stderr(file);
-    let mut child = Leash::from(command.spawn().unwrap());
-    let output = || fs::read_to_string(&path).unwrap();
-    let (mark, deadline) = (format!(r#""step":"{step}""#), Instant::now() + 2 * PATIENCE);
-    while !user.journal().contains(&mark) {
-        let is_running = child.try_wait().unwrap().is_none() && Instant::now() < deadline;
-        assert!(is_running, "{}", output());
-        std::thread::sleep(Duration::from_millis(2));
-    }
+    let mark = format!(r#""step":"{step}""#);
+    let running = Running::start(&mut user.replace(arguments));
+    let running = running.until(&mark, || user.account.count(&mark) > 0);
     let clients = user.take_ssh_calls();
     assert_eq!(clients.len(), 3, "one connection per node");
     Run::new("kill").arg("-KILL").args(clients).try_it();
-    (child.wait().unwrap().success(), output())
+    let output = running.end();
+    (output.code == Some(0), output.text())
 }

@@ -6,7 +6,6 @@ use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
-use lab::fault::Fault;
 use lab::{Run, Scenarios};
 
 use crate::terminal::{PASSWORD, Terminal};
@@ -89,15 +88,16 @@ fn a_replacement_stops_at_ctrl_c_and_is_resumed() {
 
 fn interrupt_and_resume(settings: &[Setting]) {
     let user = Workstation::new();
-    let fault = Fault::named("multiref").unwrap();
-    user.lab.break_(fault, 1).unwrap();
+    user.lab.inject("multiref", 1);
     let setup = Setup::new(&user, settings);
     let replace = |arguments: &str| {
         let command = user.replace(&format!("{arguments} --ssh ubuntu@n1"));
         Terminal::run(&user, &setup.apply(command))
     };
     let mut terminal = replace("node n2 --yes");
-    terminal.answer_until(PASSWORD, |_| user.journal().contains(r#""step":"stop""#));
+    terminal.answer_until(PASSWORD, |_| {
+        user.account.journal().contains(r#""step":"stop""#)
+    });
     terminal.press_ctrl_c();
     let screen = terminal.finish(PASSWORD, INTERRUPTED);
     assert!(screen.contains("replace resume"), "{screen}");

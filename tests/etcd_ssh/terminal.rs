@@ -28,11 +28,12 @@ impl Terminal {
     pub fn run(user: &Workstation, command: &Command) -> Self {
         let words = std::iter::once(command.get_program()).chain(command.get_args());
         let line = base::shell::join(words.map(|word| word.to_str().unwrap()));
-        let path = user.home.path().join("screen");
+        let path = user.account.file("screen");
         // A test runner that was started in the background passes on an ignored SIGINT.
         let line = format!("stty echo; tty; exec env --default-signal=INT {line}");
         let variables = command.get_envs();
         let mut script = user
+            .account
             .command("script")
             .envs(variables.filter_map(|(name, value)| Some((name, value?))))
             .args(["-qec", &line, "/dev/null"])

@@ -5,48 +5,34 @@
 use std::fs;
 use std::process::Command;
 
-use lab::{Lab, LabSpec, PATIENCE, Run, SharedLab, until};
+use lab::{Lab, LabSpec, Run, SharedLab, User, eventually};
 
 const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
 
 pub struct Workstation {
     pub lab: SharedLab,
-    pub home: tempfile::TempDir,
+    pub account: User,
 }
 
 impl Workstation {
     /// The `ssh` on its PATH records each call and adds `$SSH_OPTIONS`, as a user's config would.
     pub fn new() -> Self {
         let lab = Lab::shared(LabSpec::named("ssh")).unwrap();
-        let home = tempfile::tempdir().unwrap();
+        let account = User::default().timeouts("10s", "20s");
+        let home = account.home.path().to_owned();
         let script = format!(
             "#!/bin/sh\necho \"$$ $*\" >>\"$HOME/calls\"\nexec {}/ssh $SSH_OPTIONS \"$@\"\n",
             lab.ssh().wrapper_folder.display()
         );
         let install = Run::new("sh").args(["-c", "cat >ssh && chmod +x ssh"]);
         install.dir(&home).input(script).ok().unwrap();
-        Self { lab, home }
-    }
-
-    pub fn command(&self, program: impl AsRef<std::ffi::OsStr>) -> Command {
-        let mut command = lab::user_command(program, self.home.path());
-        let path = format!("{}:/usr/bin:/bin", self.home.path().display());
-        command.env("PATH", path);
-        command.env("TMPDIR", self.home.path());
-        command.envs([
-            ("ETCDCTL_DIAL_TIMEOUT", "10s"),
-            ("ETCDCTL_COMMAND_TIMEOUT", "20s"),
-        ]);
-        command
+        let path = format!("{}:/usr/bin:/bin", home.display());
+        let account = account.env("PATH", path).env("TMPDIR", home);
+        Self { lab, account }
     }
 
     pub fn health(&self, arguments: &str) -> Command {
-        let binary = lab::built(
-            REPLACE.as_ref(),
-            "kubectl-etcd_health",
-            "kubectl-etcd-health",
-        );
-        let mut command = self.command(binary.unwrap());
+        let mut command = self.account.command(lab::health_binary());
         command
             .arg("--fail-on=degraded")
             .args(shlex::split(arguments).unwrap());
@@ -54,14 +40,14 @@ impl Workstation {
     }
 
     pub fn replace(&self, arguments: &str) -> Command {
-        let mut command = self.command(REPLACE);
+        let mut command = self.account.command(REPLACE);
         command.args(shlex::split(arguments).unwrap());
         command
     }
 
     /// The process ids of the ssh clients started since the last call.
     pub fn take_ssh_calls(&self) -> Vec<String> {
-        let path = self.home.path().join("calls");
+        let path = self.account.file("calls");
         let calls = fs::read_to_string(&path).unwrap_or_default();
         fs::write(path, "").unwrap();
         calls
@@ -70,18 +56,10 @@ impl Workstation {
             .collect()
     }
 
-    pub fn journal(&self) -> String {
-        let runs = fs::read_dir(self.home.path().join(".local/state/kubectl-etcd/replace"));
-        runs.into_iter()
-            .flatten()
-            .filter_map(|run| fs::read_to_string(run.ok()?.path().join("journal.jsonl")).ok())
-            .collect()
-    }
-
     /// Whether any file on the workstation contains this text.
     pub fn has_stored(&self, text: &str) -> bool {
         let grep = Run::new("grep").args(["-rqF", "--exclude-dir=snapshots", text]);
-        grep.arg(self.home.path()).try_it()
+        grep.arg(self.account.home.path()).try_it()
     }
 
     pub fn on_node(&self, node: usize, script: &str) -> String {
@@ -123,13 +101,12 @@ impl Workstation {
             "find /run /var/lib /var/lib/etcd /var/lib/home/* -maxdepth 1 -name '.kubectl-etcd*'
                     find /proc/[0-9]*/exe -lname '*kubectl-etcd*' 2>/dev/null || true";
         for node in 0..3 {
-            until("the helper's exit", PATIENCE, || {
+            eventually("the helper's exit", || {
                 match self.on_node(node, list).trim() {
                     "" => Ok(()),
                     left => Err(left.to_owned()),
                 }
-            })
-            .unwrap();
+            });
         }
         assert!(!self.has_stored("PRIVATE KEY"));
     }
@@ -138,15 +115,6 @@ impl Workstation {
 /// Runs the command, checks its exit code and that it prints each phrase, and returns its output.
 #[track_caller]
 pub fn expect(command: &mut Command, code: i32, phrases: &[&str]) -> String {
-    let output = lab::Output::of(command);
-    let text = format!("{}{}", output.stdout, output.stderr);
-    assert_eq!(output.code, Some(code), "{command:?}\n{text}");
-    let unwrapped = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    for phrase in phrases {
-        assert!(
-            unwrapped.contains(phrase),
-            "no {phrase:?} from {command:?}\n{text}"
-        );
-    }
-    text
+    println!("$ {command:?}");
+    lab::Output::of(command).expect(code, phrases)
 }

@@ -30,19 +30,13 @@ fn two_hundred_contexts_are_checked_within_the_limit() {
             .add_cluster(&format!("c{number}"), &cluster.settings())
             .unwrap();
     }
-    let health = lab::built(
-        REPLACE.as_ref(),
-        "kubectl-etcd_health",
-        "kubectl-etcd-health",
-    )
-    .unwrap();
     let flags =
         "--all-contexts -ojson --dial-timeout=20s --command-timeout=30s --context-timeout=120s";
     let report = Output::of(
         workstation
             .command("prlimit")
             .arg(SOFT_LIMIT)
-            .arg(health)
+            .arg(lab::health_binary())
             .args(flags.split(' ')),
     )
     .json();

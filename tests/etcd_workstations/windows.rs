@@ -8,14 +8,12 @@ use std::{fs, io, thread};
 
 use lab::loopback::EtcdProcesses;
 use lab::setup::EtcdRelease;
-use lab::{Lab, LabSpec, Leash, PATIENCE, until};
+use lab::{Lab, LabSpec, Leash, eventually};
 
 use crate::wine::Wine;
 
 fn printed<'a>(text: &'a str, start: &str) -> &'a str {
-    let mut commands = text
-        .lines()
-        .filter_map(|line| line.trim().strip_prefix("$ "));
+    let mut commands = lab::printed_commands(text);
     commands.find(|command| command.starts_with(start)).unwrap()
 }
 
@@ -162,12 +160,11 @@ fn the_printed_repair_pastes_into_powershell_and_an_old_run_is_resumed() {
             .next()?;
         fs::read_to_string(run.path().join("journal.jsonl")).ok()
     };
-    until("the removal", PATIENCE, || {
+    eventually("the removal", || {
         journal()
             .filter(|it| it.contains(r#""step":"remove""#))
             .ok_or_else(String::new)
-    })
-    .unwrap();
+    });
     crate::toolchain::run(wine.command("wine").args([
         "taskkill",
         "/f",

@@ -131,7 +131,7 @@ impl Wine {
         );
         let text = output.stdout + &output.stderr;
         println!("PS> {line}\n{text}");
-        assert_eq!(output.code, Some(code));
+        output.assert_exit(code, &[]);
         assert!(text.contains(phrase), "{phrase:?} is missing");
         text
     }

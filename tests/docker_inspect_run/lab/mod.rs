@@ -12,8 +12,9 @@ mod proxy;
 mod strict;
 mod tool;
 
+pub use ::lab::Output;
 pub use engine::{Engine, private, sid, system, trixie};
 pub use podman::podman;
 pub use proxy::{Proxy, When};
 pub use strict::differences;
-pub use tool::{Output, command, program, run_in_shell, tool, tool_with_input};
+pub use tool::{command, program, run_in_shell, tool, tool_with_input};

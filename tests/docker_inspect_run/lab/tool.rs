@@ -1,43 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use super::Engine;
-
-/// What a program left behind.
-#[derive(Debug)]
-pub struct Output {
-    pub code: Option<i32>,
-    pub stdout: String,
-    pub stderr: String,
-}
-
-impl Output {
-    pub fn of(out: std::process::Output) -> Self {
-        let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-        Self {
-            code: out.status.code(),
-            stdout: text(out.stdout),
-            stderr: text(out.stderr),
-        }
-    }
-
-    /// Its stdout; it must have ended with 0.
-    pub fn ok(self) -> String {
-        assert_eq!(self.code, Some(0), "{}", self.stderr);
-        self.stdout
-    }
-
-    /// Warnings on stderr.
-    pub fn warnings(&self) -> Vec<&str> {
-        self.stderr
-            .lines()
-            .filter_map(|line| line.strip_prefix("warning: "))
-            .collect()
-    }
-}
+use super::{Engine, Output};
 
 pub fn program() -> PathBuf {
     PathBuf::from(env!("CARGO_BIN_EXE_docker-inspect-run"))
@@ -61,28 +27,14 @@ pub fn command() -> Command {
 /// Runs the tool on an engine.
 pub fn tool<S: AsRef<str>>(engine: &Engine, words: &[S]) -> Output {
     let words = words.iter().map(AsRef::as_ref);
-    Output::of(
-        command()
-            .arg("--host")
-            .arg(engine.host())
-            .args(words)
-            .output()
-            .unwrap(),
-    )
+    Output::of(command().arg("--host").arg(engine.host()).args(words))
 }
 
 /// Runs the tool with text on its stdin and no engine.
 pub fn tool_with_input(words: &[&str], input: &str) -> Output {
-    let mut child = command()
-        .args(words)
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    // A tool that does not read all of it is its own matter.
-    let _ = child.stdin.take().unwrap().write_all(input.as_bytes());
-    Output::of(child.wait_with_output().unwrap())
+    let mut command = command();
+    command.args(words);
+    Output::with_input(command, input)
 }
 
 /// Runs printed text in a real shell whose `docker` is the engine's.
@@ -103,5 +55,5 @@ pub fn run_in_shell(engine: &Engine, text: &str) -> Output {
     command
         .env("BARE", "must not be taken")
         .stdin(Stdio::null());
-    Output::of(command.output().unwrap())
+    Output::of(&mut command)
 }

@@ -45,12 +45,7 @@ fn what_serves_since_a_run_broke_off_is_never_removed() {
     let served = engine.inspect(&name)["Id"].clone();
     assert!(running(engine, &name));
     let out = go(engine, &name);
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
-    assert!(
-        out.stderr.contains("the current container is left running"),
-        "{}",
-        out.stderr
-    );
+    out.assert_exit(0, &["the current container is left running"]);
     let all = names(engine, &name);
     assert_eq!(all.len(), 3, "{all:?}");
     assert!(all.iter().any(|one| engine.inspect(one)["Id"] == served));
@@ -60,13 +55,10 @@ fn what_serves_since_a_run_broke_off_is_never_removed() {
     assert!(signalled(engine, &name, "-KILL", 5, When::After).is_some());
     engine.docker(&["stop", &name]);
     let before = names(engine, &name);
-    let out = go(engine, &name);
-    assert_eq!(out.code, Some(3), "{}", out.stderr);
-    assert!(out.stderr.contains("docker rename"), "{}", out.stderr);
+    go(engine, &name).assert_exit(3, &["docker rename"]);
     assert_eq!(names(engine, &name), before);
     engine.docker(&["rename", &name, &format!("{name}-aside")]);
-    let out = go(engine, &name);
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
+    go(engine, &name).good();
     assert!(engine.has(&format!("{name}-aside")));
     for one in names(engine, &name) {
         engine.remove(&one);
@@ -130,7 +122,7 @@ fn an_engine_that_restarts_halfway_does_not_lose_the_service() {
         });
         let out = through(&proxy, &name)
             .wait_with_output()
-            .map(Output::of)
+            .map(Output::from)
             .unwrap();
         engine.wait();
         let start = Instant::now();
@@ -176,7 +168,7 @@ fn one_that_vanishes_with_its_engine_comes_back() {
             restarted.daemon.restart();
             true
         });
-        let out = Output::of(through(&proxy, &name).wait_with_output().unwrap());
+        let out = Output::from(through(&proxy, &name).wait_with_output().unwrap());
         assert_eq!(out.code, Some(1), "at {at}: {}", out.stderr);
         let back = engine.inspect(&name);
         assert_eq!(words(&back), ["--mode=one"], "at {at}");

@@ -17,12 +17,7 @@ fn what_cannot_be_made_leaves_the_running_one_untouched() {
         engine,
         &["--recreate", "--yes", "--image", "no-such-image:1", &name],
     );
-    assert_eq!(out.code, Some(1));
-    assert!(
-        out.stderr.contains("No such image") && out.stderr.contains("in its original state"),
-        "{}",
-        out.stderr
-    );
+    out.assert_exit(1, &["No such image", "in its original state"]);
     assert_as_before(engine, &name, &before);
     // It was not even restarted.
     assert_eq!(
@@ -32,17 +27,17 @@ fn what_cannot_be_made_leaves_the_running_one_untouched() {
 
     // Nobody is there to ask.
     let out = tool(engine, &["--recreate", "--set-arg", "mode=two", &name]);
-    assert_eq!(out.code, Some(3), "{}", out.stderr);
+    out.assert_exit(3, &[]);
     let out = tool(
         engine,
         &["--recreate", "--yes", "--set-arg", "none=such", &name],
     );
-    assert_eq!(out.code, Some(1), "{}", out.stderr);
+    out.assert_exit(1, &[]);
     // A name that no engine gives.
     for odd in ["", "a b", "-x", "é"] {
         let option = format!("--name={odd}");
         let out = tool(engine, &["--recreate", "--yes", &option, &name]);
-        assert_eq!(out.code, Some(2), "{}", out.stderr);
+        out.assert_exit(2, &[]);
     }
     assert_eq!(
         engine.inspect(&name)["State"]["StartedAt"],
@@ -77,9 +72,7 @@ fn a_new_one_that_does_not_come_up_gives_way_to_the_old_one() {
         let mut words = vec!["--recreate", "--yes", "--stay-up", "4"];
         words.extend(change);
         words.push(&name);
-        let out = tool(engine, &words);
-        assert_eq!(out.code, Some(1), "{}", out.stderr);
-        assert!(out.stderr.contains(said), "{}", out.stderr);
+        tool(engine, &words).assert_exit(1, &[said]);
         assert_as_before(engine, &name, &before);
         let expected = if case == "sick" { 3 } else { 2 };
         assert_eq!(starts(engine, &name, expected), expected);
@@ -135,14 +128,9 @@ fn a_taken_port_brings_the_old_one_back() {
     });
     let out = through(&proxy, &name)
         .wait_with_output()
-        .map(Output::of)
+        .map(Output::from)
         .unwrap();
-    assert_eq!(out.code, Some(1), "{}", out.stderr);
-    assert!(
-        out.stderr.contains("port is already allocated"),
-        "{}",
-        out.stderr
-    );
+    out.assert_exit(1, &["port is already allocated"]);
     assert_as_before(engine, &name, &before);
     engine.remove(&name);
 }
@@ -162,15 +150,11 @@ fn containers_that_refer_to_it_are_named_and_refused() {
     ]);
     let before = engine.inspect(&name);
     let out = go(engine, &name);
-    assert_eq!(out.code, Some(3), "{}", out.stderr);
-    assert!(
-        out.stderr.contains(&format!("{user} (network)")),
-        "{}",
-        out.stderr
-    );
+    out.assert_exit(3, &[]);
+    out.assert_stderr(&format!("{user} (network)"));
     assert_as_before(engine, &name, &before);
     let out = tool(engine, &[&GO[..], &["--allow-references", &name]].concat());
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
+    out.assert_exit(0, &[]);
     assert_made_anew(engine, &name, "no", 1);
     engine.remove(&user);
     engine.remove(&name);
@@ -192,16 +176,14 @@ fn a_vanishing_container_is_held_and_brought_back() {
             &name,
         ],
     );
-    assert_eq!(out.code, Some(1), "{}", out.stderr);
-    assert!(out.stderr.contains("created with --rm"), "{}", out.stderr);
+    out.assert_exit(1, &["created with --rm"]);
     let back = engine.inspect(&name);
     assert_eq!(back["HostConfig"]["AutoRemove"], true);
     assert_eq!(words(&back), ["--mode=one"]);
     assert_eq!(starts(engine, &name, 2), 2, "its data is gone");
     assert_eq!(names(engine, &name), [name.as_str()]);
 
-    let out = go(engine, &name);
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
+    go(engine, &name).good();
     assert_eq!(engine.inspect(&name)["HostConfig"]["AutoRemove"], true);
     assert_made_anew(engine, &name, "no", 2);
     engine.remove(&name);
@@ -221,19 +203,9 @@ fn an_image_that_is_gone_ends_it_with_nothing_touched() {
     assert!(engine.try_docker(&["image", "inspect", &id]).is_err());
     let before = engine.inspect(&name);
     let printed = tool(engine, &[&name]);
-    assert_eq!(printed.code, Some(0), "{}", printed.stderr);
-    assert!(
-        printed.stderr.contains("the image no longer exists"),
-        "{}",
-        printed.stderr
-    );
+    printed.assert_exit(0, &["the image no longer exists"]);
     let out = go(engine, &name);
-    assert_eq!(out.code, Some(1), "{}", out.stderr);
-    assert!(
-        out.stderr.contains("No such image") && out.stderr.contains("in its original state"),
-        "{}",
-        out.stderr
-    );
+    out.assert_exit(1, &["No such image", "in its original state"]);
     assert_as_before(engine, &name, &before);
     engine.remove(&name);
 }
@@ -245,13 +217,12 @@ fn a_new_name_that_is_taken_is_seen_before_anything_is_touched() {
     let other = format!("{}other", engine.prefix);
     let before = engine.inspect(&name);
     let out = tool(engine, &[&GO[..], &["--name", &other, &name]].concat());
-    assert_eq!(out.code, Some(3), "{}", out.stderr);
-    assert!(out.stderr.contains("already exists"), "{}", out.stderr);
+    out.assert_exit(3, &["already exists"]);
     assert_as_before(engine, &name, &before);
     assert_eq!(starts(engine, &name, 1), 1);
     let new = format!("{name}-new");
     let out = tool(engine, &[&GO[..], &["--name", &new, &name]].concat());
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
+    out.assert_exit(0, &[]);
     assert_eq!(starts(engine, &new, 2), 2);
     for one in names(engine, &name) {
         engine.remove(&one);

@@ -95,18 +95,13 @@ fn two_at_once_do_not_meet() {
             .arg(&own)
             .output()
             .unwrap();
-        *its.lock().unwrap() = Some(Output::of(out));
+        *its.lock().unwrap() = Some(Output::from(out));
         true
     });
-    let first = Output::of(through(&proxy, &name).wait_with_output().unwrap());
-    assert_eq!(first.code, Some(0), "{}", first.stderr);
+    let first = Output::from(through(&proxy, &name).wait_with_output().unwrap());
+    first.assert_exit(0, &[]);
     let second = second.lock().unwrap().take().unwrap();
-    assert_eq!(second.code, Some(3), "{}", second.stderr);
-    assert!(
-        second.stderr.contains("another run is in progress"),
-        "{}",
-        second.stderr
-    );
+    second.assert_exit(3, &["another run is in progress"]);
     assert_made_anew(engine, &name, "no", 1);
     engine.remove(&name);
 }
@@ -125,15 +120,10 @@ fn a_run_on_another_machine_is_not_taken_for_broken_off() {
     engine.docker(&["rename", &begun, &theirs]);
     let all = names(engine, &name);
     let out = go(engine, &name);
-    assert_eq!(out.code, Some(3), "{}", out.stderr);
-    assert!(
-        out.stderr.contains("on another machine") && out.stderr.contains("--take-over"),
-        "{}",
-        out.stderr
-    );
+    out.assert_exit(3, &["on another machine", "--take-over"]);
     assert_eq!(names(engine, &name), all);
     let out = tool(engine, &[&GO[..], &["--take-over", &name]].concat());
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
+    out.assert_exit(0, &[]);
     assert_made_anew(engine, &name, "always", 1);
     engine.remove(&name);
 }
@@ -149,14 +139,12 @@ fn what_an_orchestrator_makes_is_its_own_affair() {
         let name = service(engine, "managed", &["--label", label]);
         let before = engine.inspect(&name);
         let out = go(engine, &name);
-        assert_eq!(out.code, Some(code), "{}", out.stderr);
-        assert!(out.stderr.contains(said), "{}", out.stderr);
+        out.assert_exit(code, &[said]);
         assert_as_before(engine, &name, &before);
         assert_eq!(starts(engine, &name, 1), 1);
         if label.contains("compose") {
             let out = tool(engine, &[&GO[..], &["--remove-old", &name]].concat());
-            assert_eq!(out.code, Some(0), "{}", out.stderr);
-            assert!(out.stderr.contains("change it there too"), "{}", out.stderr);
+            out.assert_exit(0, &["change it there too"]);
             assert_eq!(names(engine, &name), [name.as_str()]);
             assert_made_anew(engine, &name, "no", 1);
         }

@@ -4,7 +4,7 @@
 
 use std::path::Path;
 
-use lab::{PATIENCE, until};
+use lab::eventually;
 use serde_json::Value;
 
 use crate::lab::{Engine, Output, tool};
@@ -28,14 +28,13 @@ pub(super) fn starts(engine: &Engine, name: &str, least: usize) -> usize {
     let mounts = container["Mounts"].as_array().unwrap();
     let data = mounts.iter().find(|mount| mount["Destination"] == "/data");
     let list = Path::new(data.unwrap()["Source"].as_str().unwrap()).join("starts");
-    until(&format!("start number {least}"), PATIENCE, || {
+    eventually(&format!("start number {least}"), || {
         let starts = std::fs::read_to_string(&list).unwrap_or_default();
         match starts.lines().count() {
             count if count >= least => Ok(count),
             count => Err(format!("{count} starts")),
         }
     })
-    .unwrap()
 }
 
 pub(super) fn running(engine: &Engine, name: &str) -> bool {

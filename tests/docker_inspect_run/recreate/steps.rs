@@ -54,7 +54,7 @@ pub(super) fn signalled(
     });
     let child = through(&proxy, name);
     pid.store(child.id(), Ordering::SeqCst);
-    let out = Output::of(child.wait_with_output().unwrap());
+    let out = Output::from(child.wait_with_output().unwrap());
     (proxy.calls() > at).then_some(out)
 }
 

@@ -13,7 +13,7 @@ fn it_takes_the_old_ones_place_on_every_engine() {
         let name = service(engine, "plain", &["--restart", "always", "-e", "A=$x"]);
         let old = engine.inspect(&name);
         let out = go(engine, &name);
-        assert_eq!(out.code, Some(0), "{}", out.stderr);
+        out.assert_exit(0, &[]);
         assert_eq!(out.stdout, format!("container/{name} recreated\n"));
         let new = engine.inspect(&name);
         assert_ne!(new["Id"], old["Id"]);
@@ -37,8 +37,7 @@ fn it_takes_the_old_ones_place_on_every_engine() {
 fn it_does_so_behind_podmans_socket_too() {
     let engine = podman();
     let name = service(engine, "plain", &["-e", "A=$x"]);
-    let out = go(engine, &name);
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
+    go(engine, &name).good();
     assert_made_anew(engine, &name, "no", 1);
     let before = engine.inspect(&name);
     let out = tool(
@@ -53,7 +52,7 @@ fn it_does_so_behind_podmans_socket_too() {
             &name,
         ],
     );
-    assert_eq!(out.code, Some(1), "{}", out.stderr);
+    out.assert_exit(1, &[]);
     assert_as_before(engine, &name, &before);
     engine.remove(&name);
 }
@@ -63,9 +62,7 @@ fn a_policy_that_podman_cannot_change_is_refused_with_nothing_touched() {
     let engine = podman();
     let name = service(engine, "always", &["--restart", "always"]);
     let before = engine.inspect(&name);
-    let out = go(engine, &name);
-    assert_eq!(out.code, Some(3), "{}", out.stderr);
-    assert!(out.stderr.contains("restart policy"), "{}", out.stderr);
+    go(engine, &name).assert_exit(3, &["restart policy"]);
     assert_as_before(engine, &name, &before);
     let started = |one: &serde_json::Value| one["State"]["StartedAt"].clone();
     assert_eq!(started(&engine.inspect(&name)), started(&before));
@@ -75,7 +72,7 @@ fn a_policy_that_podman_cannot_change_is_refused_with_nothing_touched() {
     engine.docker(&["rename", &name, &stranded]);
     engine.docker(&["stop", &stranded]);
     let out = tool(engine, &[&GO[..], &["--take-over", &name]].concat());
-    assert_eq!(out.code, Some(3), "{}", out.stderr);
+    out.assert_exit(3, &[]);
     assert_as_before(engine, &name, &before);
     engine.remove(&name);
 }
@@ -95,8 +92,7 @@ fn one_that_crashes_again_and_again_is_replaced() {
             &image,
             "--mode=fail",
         ]);
-        let out = go(engine, &name);
-        assert_eq!(out.code, Some(0), "{}", out.stderr);
+        go(engine, &name).good();
         assert_made_anew(engine, &name, "always", 0);
         engine.remove(&name);
     }
@@ -127,8 +123,7 @@ fn networks_aliases_and_addresses_survive() {
         ]);
         engine.docker(&["network", "connect", "--alias", "Two", &other, &name]);
         engine.docker(&["start", &name]);
-        let out = go(engine, &name);
-        assert_eq!(out.code, Some(0), "{}", out.stderr);
+        go(engine, &name).good();
         let networks = engine.inspect(&name)["NetworkSettings"]["Networks"].clone();
         assert_eq!(networks[&net]["IPAddress"], json!(ip));
         let has = |net: &str, alias: &str| {
@@ -164,13 +159,7 @@ fn the_image_may_have_lost_its_name() {
     let image = engine.inspect(&name)["Image"].clone();
     engine.docker(&["tag", &engine.image("cmd"), &tag]);
     let out = go(engine, &name);
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
-    assert!(
-        out.stderr
-            .contains("no longer refers to this container's image"),
-        "{}",
-        out.stderr
-    );
+    out.assert_exit(0, &["no longer refers to this container's image"]);
     assert_eq!(engine.inspect(&name)["Image"], image);
     assert_made_anew(engine, &name, "no", 1);
     engine.remove(&name);
@@ -181,21 +170,20 @@ fn the_old_one_goes_when_asked() {
     let engine = trixie();
     let name = service(engine, "cleaned", &[]);
     let out = tool(engine, &[&GO[..], &["--remove-old", &name]].concat());
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
+    out.assert_exit(0, &[]);
     assert_eq!(names(engine, &name), [name.as_str()]);
     assert_eq!(starts(engine, &name, 2), 2);
     let out = tool(engine, &["--recreate", "--yes", "--stay-up", "1", &name]);
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
+    out.assert_exit(0, &[]);
     assert_eq!(names(engine, &name).len(), 2);
     // Without one in its place, the kept one is the last that says how it was made.
     let aside = format!("{name}-aside");
     engine.docker(&["rename", &name, &aside]);
     let out = tool(engine, &["--remove-old", "--yes", &name]);
-    assert_eq!(out.code, Some(3), "{}", out.stderr);
+    out.assert_exit(3, &[]);
     assert_eq!(names(engine, &name).len(), 2);
     engine.docker(&["rename", &aside, &name]);
-    let out = tool(engine, &["--remove-old", "--yes", &name]);
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
+    tool(engine, &["--remove-old", "--yes", &name]).good();
     assert_eq!(names(engine, &name), [name.as_str()]);
     assert_eq!(starts(engine, &name, 3), 3);
     engine.remove(&name);
@@ -219,7 +207,7 @@ fn one_that_does_not_run_is_not_started_unless_asked() {
             let before = engine.inspect(&name);
             let out = go(engine, &name);
             assert_eq!(out.code, Some(0), "{case}: {}", out.stderr);
-            assert!(out.stderr.contains("`--start`"), "{}", out.stderr);
+            out.assert_stderr("`--start`");
             let new = engine.inspect(&name);
             assert_eq!(new["State"]["Status"], "created", "{case}");
             assert_eq!(super::service::words(&new), ["--mode=two"]);

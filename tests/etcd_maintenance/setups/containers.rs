@@ -85,7 +85,7 @@ fn a_single_container_and_its_limits() {
     );
 
     site.shell(0, "docker rm small; docker exec -d my-etcd sh -c 'for i in 1 2 3 4 5 6 7 8; do while :; do :; done & done; wait'; docker update --cpu-period 1000000 --cpu-quota 1000 my-etcd");
-    (site.user.access, site.user.timeouts) = ("--ssh n1".to_owned(), ["1s", "2s"]);
+    (site.user.access, site.user.timeouts) = ("--ssh n1".to_owned(), Some(["1s", "2s"]));
     let report = wait_for(&site.user, "degraded", 1, "cpu-limit");
     site.shell(
         0,
@@ -143,6 +143,6 @@ fn servers_with_the_same_ids_are_kept_apart() {
             .contains("were not checked (one)")
     );
     site.shell(0, "kill -STOP $(cat /var/lib/pid)");
-    site.user.timeouts = ["2s", "2s"];
+    site.user.timeouts = Some(["2s", "2s"]);
     wait_for(&site.user, "quorum-lost", 1, "process-paused");
 }

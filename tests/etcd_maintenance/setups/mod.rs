@@ -6,10 +6,8 @@ mod containers;
 mod services;
 mod tutorials;
 
-use lab::{Lab, LabSpec, PATIENCE, ServiceLab, Style, until};
+use lab::{Lab, LabSpec, PATIENCE, ServiceLab, Style, User, until};
 use serde_json::Value;
-
-use crate::user::User;
 
 /// Overwrites both meta pages of the database below the current directory.
 const CORRUPT: &str = "yes | head -c 8192 | dd of=member/snap/db conv=notrunc status=none";

@@ -39,6 +39,15 @@ pub fn until<T>(
     }
 }
 
+/// Polls like [`until`], and fails the test after [`PATIENCE`].
+#[track_caller]
+pub fn eventually<T>(what: &str, look: impl FnMut() -> std::result::Result<T, String>) -> T {
+    match until(what, PATIENCE, look) {
+        Ok(found) => found,
+        Err(error) => panic!("{error}"),
+    }
+}
+
 const SHORTEST_PAUSE: Duration = Duration::from_millis(40);
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 
