@@ -2,6 +2,8 @@
 
 //! Changes on the way, comparison, redaction, saved files.
 
+use lab::assert_contains;
+
 use crate::lab::{Engine, run_in_shell, sid, system, tool, tool_with_input};
 
 /// A member of a cluster as people start it.
@@ -83,14 +85,12 @@ fn one_argument_is_changed_and_said() {
             ])
         );
         let env = config["Env"].to_string();
-        assert!(
-            env.contains("STATE=existing") && env.contains("NEW=a b"),
-            "{env}"
-        );
+        assert_contains(&env, "STATE=existing");
+        assert_contains(&env, "NEW=a b");
         assert_eq!(config["Labels"]["app"], "two");
         assert_eq!(config["Image"], engine.image("cmd"));
         // The new image's own default is there, not the old one's.
-        assert!(env.contains("PATH=/bin\""), "{env}");
+        assert_contains(&env, "PATH=/bin\"");
 
         let diff = tool(engine, &["--diff", &copy, &name]).ok();
         for field in [
@@ -105,10 +105,8 @@ fn one_argument_is_changed_and_said() {
         let same = tool(engine, &["--diff", &name, &name]);
         assert_eq!((same.code, same.stdout.as_str()), (Some(0), ""));
         let own = tool(engine, &[&name, "--set-env", "A=1", "--diff"]).ok();
-        assert!(
-            own.contains("Config.Env[A]: (absent) -> \"1\"") && own.contains("Mounts[/anon]"),
-            "{own}"
-        );
+        assert_contains(&own, "Config.Env[A]: (absent) -> \"1\"");
+        assert_contains(&own, "Mounts[/anon]");
         // The new image's part is in it.
         let image = engine.image("cmd");
         let own = tool(engine, &[&name, "--image", &image, "--diff"]).ok();
@@ -158,7 +156,7 @@ fn a_value_that_begins_with_a_dash_and_one_that_is_not_set() {
     let unset = tool(engine, &["-o", "argv", "--unset-arg", "offset", &name]).ok();
     assert!(unset.ends_with("\"/bin/p\",\"--on\"]\n"), "{unset}");
     let diff = tool(engine, &[&name, "--diff", &other]).ok();
-    assert!(diff.contains("Config.Env[BARE]: null -> \"\""), "{diff}");
+    assert_contains(&diff, "Config.Env[BARE]: null -> \"\"");
     for one in [&name, &other] {
         engine.remove(one);
     }
@@ -237,7 +235,7 @@ fn anonymous_volumes_keep_their_data_unless_fresh() {
         .unwrap()
         .to_owned();
     let kept = tool(engine, &[&name]).ok();
-    assert!(kept.contains(&format!("--volume {volume}:/anon")), "{kept}");
+    assert_contains(&kept, &format!("--volume {volume}:/anon"));
     let fresh = tool(engine, &["--fresh-volumes", &name]).ok();
     assert!(
         !fresh.contains(&volume) && fresh.contains("--volume /anon"),

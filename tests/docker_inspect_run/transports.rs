@@ -79,11 +79,7 @@ fn plain_tcp_and_a_context() {
         .env_remove("DOCKER_HOST")
         .output()
         .unwrap();
-    assert!(
-        made.status.success(),
-        "{}",
-        String::from_utf8_lossy(&made.stderr)
-    );
+    Output::from(made).good();
     let env = [("DOCKER_CONFIG", config.path())];
     assert_eq!(run(&["--context", "far", &name], &env).ok(), direct);
     std::fs::write(
@@ -114,11 +110,7 @@ cp client.pem cert.pem; cp client-key.pem key.pem"#;
         .current_dir(dir.path())
         .output()
         .unwrap();
-    assert!(
-        made.status.success(),
-        "{}",
-        String::from_utf8_lossy(&made.stderr)
-    );
+    Output::from(made).good();
     let port = TcpListener::bind("127.0.0.1:0")
         .unwrap()
         .local_addr()

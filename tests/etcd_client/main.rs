@@ -269,8 +269,7 @@ impl Clients {
         let contents = || {
             Run::new(&tool)
                 .args(["snapshot", "status", "-wjson", path])
-                .ok()
-                .unwrap()
+                .succeed()
         };
         eventually(async || {
             let theirs = (self.theirs(&["snapshot", path]), contents());
@@ -359,7 +358,7 @@ impl Clients {
             "user grant-role root root",
             "auth enable",
         ] {
-            cluster.etcdctl(0).args(command.split(' ')).ok().unwrap();
+            cluster.etcdctl(0).args(command.split(' ')).succeed();
         }
         self.same_error(self.ours.read(false).await, &["read"]);
         let rejected = self.ours.authenticate("root", "wrong").await;

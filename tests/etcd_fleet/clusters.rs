@@ -151,8 +151,7 @@ fn promtool_accepts_the_metrics(workstation: &Workstation) {
         promtool()
             .args(["check", "metrics"])
             .input(output.stdout.clone())
-            .ok()
-            .unwrap();
+            .succeed();
         for sample in expected {
             assert!(
                 output.stdout.contains(&format!("\netcd_health_{sample}")),
@@ -194,7 +193,7 @@ fn the_alert_rules_pass_their_tests() {
         env!("CARGO_MANIFEST_DIR"),
         "/../../tests/etcd_fleet/alerts_test.yaml"
     );
-    promtool().args(["test", "rules", tests]).ok().unwrap();
+    promtool().args(["test", "rules", tests]).succeed();
 }
 
 #[test]

@@ -2,6 +2,8 @@
 
 //! Which way is taken, and what each way tells.
 
+use lab::assert_contains;
+
 use crate::support::{Run, lab_to_look_at};
 
 fn via(run: Run) -> String {
@@ -126,12 +128,9 @@ fn kubernetes_alone_tells_the_addresses_and_says_what_is_missing() {
         report["findings"]
     );
     let remedy = report["findings"][0]["remedy"].to_string();
-    assert!(remedy.contains("--ssh '{address}'"), "{remedy}");
+    assert_contains(&remedy, "--ssh '{address}'");
     let notes = report["observation"]["access"]["notes"].to_string();
-    assert!(
-        notes.contains("--docker-host 'ssh://root@{address}'"),
-        "{notes}"
-    );
+    assert_contains(&notes, "--docker-host 'ssh://root@{address}'");
 
     // With certificates the same way gives the whole report.
     let certificates = lab.endpoint_flags().split_off(2);

@@ -4,6 +4,10 @@
 
 use std::path::Path;
 
+use lab::Output;
+
+use crate::support::{PLUGIN, Run};
+
 const KUBECONFIG: &str = "apiVersion: v1
 kind: Config
 current-context: prod

@@ -2,7 +2,7 @@
 
 //! The incident: one member of three crash-loops on a page that is referenced twice.
 
-use lab::{Lab, Output};
+use lab::{Lab, Output, assert_contains};
 
 use crate::support::{PLUGIN, Run, break_second, findings, lab};
 
@@ -23,16 +23,13 @@ fn says_the_incident(answer: &Output, lab: &Lab) {
     assert_eq!(top["id"], "db-multiref", "{:?}", findings(&report));
     assert_eq!(top["subject"]["name"], BROKEN);
     let evidence = top["evidence"].to_string();
-    assert!(
-        evidence.contains("panic: freepages: failed to get all reachable pages"),
-        "{evidence}"
+    assert_contains(
+        &evidence,
+        "panic: freepages: failed to get all reachable pages",
     );
-    assert!(evidence.contains("multiple references"), "{evidence}");
+    assert_contains(&evidence, "multiple references");
     let commands = top["remedy"]["commands"].to_string();
-    assert!(
-        commands.contains(&format!("kubectl etcd-replace node {BROKEN}")),
-        "{commands}"
-    );
+    assert_contains(&commands, &format!("kubectl etcd-replace node {BROKEN}"));
     let healthy: Vec<&str> = report["members"]
         .as_array()
         .expect("members")
@@ -58,10 +55,7 @@ fn it_is_named_from_docker_alone() {
         evidence.contains("/member/snap/db in etcd of "),
         "the file was read through the engine: {evidence}"
     );
-    assert!(
-        evidence.contains("the page is referenced more than once"),
-        "{evidence}"
-    );
+    assert_contains(&evidence, "the page is referenced more than once");
     let commands = answer.json()["findings"][0]["remedy"]["commands"].to_string();
     assert!(
         commands.contains("--docker-host"),
@@ -193,7 +187,7 @@ fn fits_a_narrow_terminal(lab: &Lab) {
         .run();
     answer.assert_exit(4, &[]);
     let text = &answer.stdout;
-    assert!(text.contains("[db-multiref]"), "{text}");
+    assert_contains(&text, "[db-multiref]");
     for line in text.lines().map(str::trim_end) {
         let said = line.trim_start();
         let breakable = said.split_once(' ').is_some() && !said.starts_with("$ ");

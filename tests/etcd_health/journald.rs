@@ -3,7 +3,7 @@
 //! etcd as a unit of systemd's: what journald holds of it. journald, journalctl and etcd are real;
 //! of systemd itself only its folder is there, for it wants to be the machine's first process.
 
-use lab::Node;
+use lab::{Node, assert_contains};
 
 use crate::local::on_node;
 use crate::support::{PLUGIN, Run, break_second, findings, lab};
@@ -58,10 +58,9 @@ fn a_unit_that_is_down_is_explained_by_its_journal() {
     };
     write("words", format!("{}\n", words.join("\n")));
     write("etcd.env", environment(node));
-    let pid = node.init_pid().expect("the node runs").to_string();
     let group = format!("kubectletcdlab{}.slice", std::process::id());
     let answer = Run::with("nsenter")
-        .args(["-t", &pid, "-m", "-u", "-i", "-n", "-p", "--"])
+        .args(node.nsenter_flags().expect("the node runs"))
         .args(["unshare", "--mount", "--pid", "--fork", "--mount-proc"])
         .args(["--kill-child", "--propagation", "private", "sh", SCRIPT])
         .args([&folder.path().display().to_string(), &group])
@@ -73,14 +72,12 @@ fn a_unit_that_is_down_is_explained_by_its_journal() {
     let top = &report["findings"][0];
     assert_eq!(top["id"], "db-multiref", "{:?}", findings(&report));
     let source = report["observation"]["access"]["source"].to_string();
-    assert!(source.contains("kubespray"), "{source}");
+    assert_contains(&source, "kubespray");
     let own = &report["observation"]["members"][1];
     assert_eq!(own["label"], "etcd-n2", "{own}");
     assert_eq!(own["process"]["kind"], "local-process", "{own}");
     assert_eq!(own["process"]["name"], "etcd", "{own}");
     let evidence = top["evidence"].to_string();
-    assert!(
-        evidence.contains("multiple references") && evidence.contains("journalctl --unit etcd"),
-        "{evidence}"
-    );
+    assert_contains(&evidence, "multiple references");
+    assert_contains(&evidence, "journalctl --unit etcd");
 }

@@ -11,19 +11,9 @@ use crate::support::{PLUGIN, Run, break_second, findings, lab, lab_to_look_at};
 
 /// Runs the plugin inside a node, with caches kept in a folder.
 pub fn on_node(lab: &Lab, node: usize, home: &Path, args: &[&str]) -> Output {
-    let pid = lab.node(node).init_pid().expect("the node runs");
     Run::with("nsenter")
-        .args([
-            "-t",
-            &pid.to_string(),
-            "-m",
-            "-u",
-            "-i",
-            "-n",
-            "-p",
-            "--",
-            PLUGIN,
-        ])
+        .args(lab.node(node).nsenter_flags().expect("the node runs"))
+        .args([PLUGIN])
         .args(args)
         .at_home(home)
         .run()

@@ -66,7 +66,7 @@ fn a_wiped_member_that_runs_alone_does_not_hide_the_others() {
     assert_eq!(lab.member_list(0).unwrap().len(), 1);
 
     let unplug = ["link", "set", &lab.network().cable(stopped.index), "down"];
-    lab::Run::new("ip").args(unplug).ok().unwrap();
+    lab::Run::new("ip").args(unplug).succeed();
     let nodes = [wiped, stopped].map(|node| format!("--ssh=root@{}", node.address));
     let over_ssh = run().path_first(&lab.ssh().wrapper_folder);
     let answer = over_ssh.args(nodes).args(json).run();

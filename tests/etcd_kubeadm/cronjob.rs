@@ -7,7 +7,7 @@
 
 use std::path::Path;
 
-use lab::{PATIENCE, health_binary, until};
+use lab::{PATIENCE, assert_contains, health_binary, until};
 use serde_json::{Value, json};
 
 use crate::stand::{Stand, served};
@@ -88,11 +88,8 @@ pub fn succeeds(stand: &Stand) {
 pub fn fails_with_the_diagnosis(stand: &Stand) {
     let (code, log) = run_job(stand, "broken");
     assert_eq!(code, 4, "{log}");
-    assert!(
-        log.contains(&format!("member {}: ", stand.name(1))),
-        "{log}"
-    );
-    assert!(log.contains(" --ssh "), "{log}");
+    assert_contains(&log, &format!("member {}: ", stand.name(1)));
+    assert_contains(&log, " --ssh ");
 }
 
 fn run_job(stand: &Stand, name: &str) -> (i64, String) {

@@ -69,9 +69,7 @@ fn killed_around(which: Which, when: When, prefers_rollback: bool) -> (Stand, Ca
         let output = stand.replace(&["resume"]);
         assert_eq!(output.code, Some(0), "{point}: {output:?}");
     }
-    let read = stand.lab.etcdctl_on([stand.lab.node(TARGET)]);
-    let read = read.args(["get", "before", "--print-value-only"]);
-    assert_eq!(read.ok().unwrap().trim(), written, "{point}");
+    assert_eq!(stand.lab.value(TARGET, "before"), written, "{point}");
     stand.assert_whole();
     (stand, came)
 }

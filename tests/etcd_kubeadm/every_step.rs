@@ -68,9 +68,7 @@ fn stopped_in_each_step(stops: &[Stop]) -> Stand {
     let is_finished = stand.user.journal().contains("\"finished\"");
     let resumed = Output::of(&mut command(&stand, turns.next().unwrap().0, words));
     assert_resumed(&what, code, is_finished, &resumed);
-    let read = stand.lab.etcdctl_on([stand.lab.node(1)]);
-    let read = read.args(["get", "before", "--print-value-only"]);
-    assert_eq!(read.ok().unwrap().trim(), what);
+    assert_eq!(stand.lab.value(1, "before"), what);
     stand.assert_whole();
     stand
 }
@@ -97,18 +95,8 @@ fn on_node(stand: &Stand, node: &Node, words: &[&str]) -> Command {
     let home = stand.user.home.path().display();
     let mut command = Command::new("nsenter");
     command
-        .args(["-t", &node.init_pid().unwrap().to_string()])
-        .args([
-            "-m",
-            "-u",
-            "-i",
-            "-n",
-            "-p",
-            "--",
-            "env",
-            "-i",
-            "NO_COLOR=1",
-        ])
+        .args(node.nsenter_flags().unwrap())
+        .args(["env", "-i", "NO_COLOR=1"])
         .args([format!("HOME={home}"), "USER=root".to_owned()])
         .arg(REPLACE)
         .args(words)

@@ -3,8 +3,8 @@
 
 use std::fs;
 
-use lab::Output;
 use lab::setup::{KubernetesBinary, kubernetes};
+use lab::{Output, assert_contains};
 
 use crate::client::Client;
 use crate::rights::replace_while_roles_are_briefly_unknown;
@@ -18,8 +18,8 @@ pub fn the_first_member_is_replaced_while_the_api_serves(stand: &Stand) {
     assert_eq!(report["verdict"], "degraded", "{report}");
     assert_ne!(code, Some(0));
     let findings = report["findings"].to_string();
-    assert!(findings.contains("multiple references"), "{findings}");
-    assert!(findings.contains("etcd-replace node"), "{findings}");
+    assert_contains(&findings, "multiple references");
+    assert_contains(&findings, "etcd-replace node");
 
     // Its own API server is down with it: the way that is left is named, and nothing is begun.
     let before = stand.picture(1, 0);
@@ -43,10 +43,7 @@ pub fn the_first_member_is_replaced_while_the_api_serves(stand: &Stand) {
     let rest =
         |text: &str| -> Vec<String> { text.lines().filter(settings).map(str::to_owned).collect() };
     assert_eq!(rest(&old), rest(&new));
-    assert!(
-        new.contains("- --initial-cluster-state=existing\n"),
-        "{new}"
-    );
+    assert_contains(&new, "- --initial-cluster-state=existing\n");
     let kept = stand.lab.node(0).host_path("/etc/kubernetes/kubectl-etcd");
     let kept: Vec<_> = fs::read_dir(kept)
         .unwrap()
@@ -70,7 +67,7 @@ pub fn the_first_member_is_replaced_while_the_api_serves(stand: &Stand) {
         .node(0)
         .run([kubernetes(KubernetesBinary::Kubeadm).unwrap()])
         .unwrap();
-    kubeadm.args(["certs", "check-expiration"]).ok().unwrap();
+    kubeadm.args(["certs", "check-expiration"]).succeed();
     assert_upgradable(stand, 0);
 }
 
@@ -90,8 +87,7 @@ fn assert_upgradable(stand: &Stand, node: usize) {
             .args(words)
             // The lab has no CoreDNS, and no pod network for the Job.
             .arg("--ignore-preflight-errors=CoreDNSUnsupportedPlugins,CoreDNSMigration,CreateJob")
-            .ok()
-            .unwrap()
+            .succeed()
     };
     let version = stand.kubectl(&[
         "get",
@@ -100,8 +96,8 @@ fn assert_upgradable(stand: &Stand, node: usize) {
         "-o=jsonpath={.status.nodeInfo.kubeletVersion}",
     ]);
     let plan = kubeadm(&["upgrade", "plan", &version]);
-    assert!(plan.contains("Cluster version: "), "{plan}");
+    assert_contains(&plan, "Cluster version: ");
     let upgrade = kubeadm(&["upgrade", "node", "--dry-run", "--skip-phases=addon"]);
     let written = "Would write file \"/etc/kubernetes/manifests/kube-apiserver.yaml\"";
-    assert!(upgrade.contains(written), "{upgrade}");
+    assert_contains(&upgrade, written);
 }

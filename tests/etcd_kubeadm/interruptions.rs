@@ -49,9 +49,7 @@ pub fn a_second_terminal_leaves_the_helper_pod_alone(stand: &Stand) {
 pub fn resume_finishes_through_port_forwarding(stand: &Stand) {
     let output = stand.replace(&["resume", "--via", "api-portforward"]);
     output.assert_exit(0, &[]);
-    let read = stand.lab.etcdctl_on([stand.lab.node(1)]);
-    let read = read.args(["get", "before", "--print-value-only"]);
-    assert_eq!(read.ok().unwrap().trim(), "the replacement");
+    assert_eq!(stand.lab.value(1, "before"), "the replacement");
     stand.assert_whole();
 }
 

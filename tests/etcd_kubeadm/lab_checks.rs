@@ -3,6 +3,8 @@
 
 use std::fs;
 
+use lab::assert_contains;
+
 use crate::stand::Stand;
 
 pub fn nodes_are_confined(stand: &Stand) {
@@ -28,11 +30,8 @@ pub fn kubelets_run_what_kubeadm_wrote(stand: &Stand) {
     for node in stand.lab.nodes() {
         members.push(format!("{}={}", node.name, node.peer_url()));
         let pod = stand.kubectl(&["get", "pod", &format!("etcd-{}", node.name), "-o=yaml"]);
-        assert!(pod.contains("kubernetes.io/config.mirror"), "{pod}");
-        assert!(
-            pod.contains(&format!("--initial-cluster={}\n", members.join(","))),
-            "{pod}"
-        );
+        assert_contains(&pod, "kubernetes.io/config.mirror");
+        assert_contains(&pod, &format!("--initial-cluster={}\n", members.join(",")));
         assert_eq!(
             pod.contains("--initial-cluster-state=existing"),
             node.index > 0,

@@ -20,7 +20,7 @@ pub fn is_removed_and_rebuilt() {
     let writers = Writers::start(&[lab.node(0).client_url()], &tls, 2, pause).unwrap();
     let link = |state| {
         let ip = Run::new("ip").args(["link", "set", &node.cable, state]);
-        ip.ok().unwrap();
+        ip.succeed();
     };
     lab.make_follower(GONE).unwrap();
     link("down");
@@ -66,8 +66,7 @@ pub fn is_removed_and_rebuilt() {
     let join = node.run([&kubeadm]).unwrap().within(2 * PATIENCE);
     join.args(["join", "phase", "etcd-join", "--control-plane"])
         .arg(format!("--apiserver-advertise-address={}", node.address))
-        .ok()
-        .unwrap();
+        .succeed();
 
     let written = writers.stop();
     eprintln!("{} writes acknowledged", written.acknowledged.len());

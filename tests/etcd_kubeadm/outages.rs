@@ -118,9 +118,7 @@ fn goes_on(stand: &Stand, step: &str, code: Option<i32>) {
             output.code == Some(0)
         });
     }
-    let read = stand.lab.etcdctl_on([stand.lab.node(TARGET)]);
-    let read = read.args(["get", "before", "--print-value-only"]);
-    assert_eq!(read.ok().unwrap().trim(), step);
+    assert_eq!(stand.lab.value(TARGET, "before"), step);
     stand.assert_whole();
 }
 

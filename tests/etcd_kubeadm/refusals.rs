@@ -71,7 +71,7 @@ pub fn every_obstacle_is_reported_at_once(stand: &Stand) {
     stand.lab.raise_alarm(2, "NOSPACE").unwrap();
     let output = stand.replace(&["node", &stand.name(1), "--yes"]);
     let disarm = stand.lab.etcdctl_on([stand.lab.node(0)]);
-    disarm.args(["alarm", "disarm"]).ok().unwrap();
+    disarm.args(["alarm", "disarm"]).succeed();
     output.assert_exit(3, &["(nospace)", "--via local"]);
 
     // Nothing is pulled but what was named, and what was named may not be there.
@@ -86,7 +86,7 @@ pub fn every_obstacle_is_reported_at_once(stand: &Stand) {
 pub fn a_healthy_member_is_left_alone(stand: &Stand) {
     let etcdctl = |words: &[&str]| {
         let etcdctl = stand.lab.etcdctl_on([stand.lab.node(0)]);
-        etcdctl.args(words).ok().unwrap()
+        etcdctl.args(words).succeed()
     };
     // Somebody has begun to add another one.
     let url = "--peer-urls=https://127.0.0.1:1";

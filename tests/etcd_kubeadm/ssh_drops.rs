@@ -27,8 +27,7 @@ pub fn all() {
     let firewall = target.in_network(["iptables", "-w", "-I", "INPUT", "!", "-s", &jump]);
     firewall
         .args(["-p", "tcp", "--dport", "22", "-j", "REJECT"])
-        .ok()
-        .unwrap();
+        .succeed();
     let command = |words: &[&str]| {
         let mut command = stand.command(REPLACE, &stand.lab.kubeconfig(), words);
         command
@@ -50,8 +49,7 @@ pub fn all() {
             Run::new("kill")
                 .arg("-KILL")
                 .args(clients.lines())
-                .ok()
-                .unwrap();
+                .succeed();
             let ended = child.end();
             let (code, said) = (ended.code, ended.stderr);
             eprintln!("dropped at {step}:\n{said}");

@@ -80,7 +80,7 @@ impl Stand {
                 .unwrap()
                 .arg("--kubeconfig")
                 .arg(self.lab.kubeconfig_of(node).unwrap());
-            kubectl.args(["get", "namespace", "default"]).ok().unwrap();
+            kubectl.args(["get", "namespace", "default"]).succeed();
         }
     }
 

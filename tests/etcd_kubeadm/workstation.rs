@@ -113,8 +113,7 @@ pub fn behind_firewall<T>(stand: &Stand, work: impl FnOnce() -> T) -> T {
             let iptables = node.in_network(["iptables", "-w", action, "INPUT", "-s", &source]);
             iptables
                 .args(["-p", "tcp", "--dport", "2379:2381", "-j", "DROP"])
-                .ok()
-                .unwrap();
+                .succeed();
         }
     };
     rule("-I");

@@ -24,7 +24,7 @@ with zipfile.ZipFile(sys.argv[2], 'w', zipfile.ZIP_DEFLATED) as archive:
     archive.writestr('/etc/kubernetes/daily.rkestate', sys.argv[3])";
     let to = snapshot.with_extension("zip");
     let python = Run::new("python3").args(["-c", script]);
-    python.arg(snapshot).arg(&to).arg(STATE).ok().unwrap();
+    python.arg(snapshot).arg(&to).arg(STATE).succeed();
     to
 }
 
@@ -59,7 +59,7 @@ pub fn found_on_the_nodes() {
         // A node shares the host's /opt, so it gets one of its own.
         let script = r#"mount -t tmpfs tmpfs /opt; mkdir -p "${0%/*}"; cat > "$0""#;
         let run = lab.node(node).run(["sh", "-ec", script, path]).unwrap();
-        run.input(bytes).ok().unwrap();
+        run.input(bytes).succeed();
     };
     let database = fs::read(lab.node(0).data_dir().join("member/snap/db")).unwrap();
     store(
@@ -122,13 +122,13 @@ pub fn resumed_and_rehearsed() {
     });
 
     // Only kubeadm's copy of the data directory is left, which has no checksum.
-    lab.node(0).docker(["stop", "etcd"]).ok().unwrap();
+    lab.node(0).docker(["stop", "etcd"]).succeed();
     let backup = lab
         .node(0)
         .host_path("/etc/kubernetes/tmp/kubeadm-backup-etcd-1");
     fs::create_dir_all(&backup).unwrap();
     let copy = Run::new("cp").arg("-r").arg(lab.node(0).data_dir());
-    copy.arg(backup.join("etcd")).ok().unwrap();
+    copy.arg(backup.join("etcd")).succeed();
     lab.node(0).start_etcd().unwrap();
     data.assert_repairs("/registry/", || {
         ruin_all(&lab);

@@ -115,10 +115,7 @@ fn a_colleague_gets_past_a_killed_removal_which_is_then_not_resumed() {
     lab.shell(2, "systemctl stop etcd").unwrap();
     kill_at(&user, "remove n3 --yes", "set-aside");
     // Deleting the key saves the wait for its lease.
-    lab.etcdctl(0)
-        .args(["del", engine::lock::KEY])
-        .ok()
-        .unwrap();
+    lab.etcdctl(0).args(["del", engine::lock::KEY]).succeed();
 
     let join = colleague.replace("node n3 --yes");
     let refusal = colleague.expect(&join, 3, &["(another-replace)"]);

@@ -192,7 +192,7 @@ pub fn docker() {
             "--filter=name=etcd-before-",
             "--format={{.Names}}",
         ];
-        let kept = || lab.node(0).docker(list).ok().unwrap();
+        let kept = || lab.node(0).docker(list).succeed();
         let cleanup = printed(&report, "cleanup etcd-n1").unwrap();
         user.expect(
             &cleanup.replace("--yes", &format!("--confirm {}", kept().trim())),
@@ -268,8 +268,8 @@ pub fn single_container() {
         "run -d --name etcd --network host {binds} -v /etc/etcd.yaml:/etcd.yaml:ro {} /usr/local/bin/etcd --config-file=/etcd.yaml",
         lab.image()
     );
-    node.docker(["rm", "-f", "etcd"]).ok().unwrap();
-    node.docker(run.split_whitespace()).ok().unwrap();
+    node.docker(["rm", "-f", "etcd"]).succeed();
+    node.docker(run.split_whitespace()).succeed();
     lab.wait_healthy(PATIENCE).unwrap();
     user.expect(
         &user.replace("defrag --yes --quota 128MiB"),

@@ -335,8 +335,7 @@ fn an_rke2_server_is_removed_instead_of_replaced_during_the_alarm() {
         .arg("--key")
         .arg(key)
         .arg(format!("{}/etcdserverpb.Maintenance/Alarm", lab.node(0).client_url()))
-        .ok()
-        .unwrap();
+        .succeed();
     let refusal = user.expect(&user.replace("node n3 --yes"), 3, &["(nospace)"]);
     user.expect(&crate::advice::printed(&refusal, "remove").unwrap(), 0, &[]);
     user.expect(&user.replace("repair --yes"), 0, &["defragmented"]);

@@ -125,8 +125,7 @@ impl Site {
                         "--data-dir",
                     ])
                     .arg(lab.node(node).host_path(directory).join("new"))
-                    .ok()
-                    .unwrap();
+                    .succeed();
                 stopped("mv new/member .; rmdir new");
             }
             // The peers cannot reach these addresses, so they keep running.
@@ -186,8 +185,7 @@ impl Site {
             .arg(&library);
         compile
             .input(include_str!("../etcd_recover/kill_after_step.c"))
-            .ok()
-            .unwrap();
+            .succeed();
         // A pipe would stay open in the ssh processes that outlive the plugin.
         let line = format!(
             "env KILL_AFTER={step} LD_PRELOAD={} {} >log 2>&1",

@@ -55,7 +55,7 @@ fn containers_are_checked_through_their_engines() {
         .map(|it| format!("--docker-host {}", it.docker_host()));
     let mut user = User::new(Vec::from_iter(engines).join(" "), &lab.ssh().wrapper_folder);
     user.timeouts = Some(["3s", "6s"]);
-    let docker = |node: usize, verb| drop(lab.node(node).docker([verb, "etcd"]).ok().unwrap());
+    let docker = |node: usize, verb| drop(lab.node(node).docker([verb, "etcd"]).succeed());
     let healthy = "all 3 voting members are healthy";
     user.expect(&user.replace("restart --yes"), 0, &["3 of 3"]);
 

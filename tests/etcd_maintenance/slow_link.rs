@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use lab::{LinkSpeed, SlowLink};
+use lab::{LinkSpeed, SlowLink, assert_contains};
 use serde_json::Value;
 
 use crate::repair_site::{Fault, Site};
@@ -117,21 +117,12 @@ fn top_names_the_same_namespace_over_a_slow_link() {
         let puts =
             (0..20).map(|key| format!("put /registry/secrets/team-{namespace}/s{key} {value}\n"));
         let transaction = format!("\n{}\n\n", String::from_iter(puts));
-        site.lab
-            .etcdctl(0)
-            .arg("txn")
-            .input(transaction)
-            .ok()
-            .unwrap();
+        site.lab.etcdctl(0).arg("txn").input(transaction).succeed();
     }
     let link = SlowLink::for_ssh(site.lab.nodes()).unwrap();
     link.set_speed(LinkSpeed::VPN);
     let report = json(&site, "top --sample 0s");
-    assert!(
-        report["notes"].to_string().contains("estimate"),
-        "{}",
-        report["notes"]
-    );
+    assert_contains(&report["notes"], "estimate");
     assert_eq!(report["resources"][0]["namespaces"][0]["name"], "team-37");
     assert_eq!(report["largest"][0]["namespace"], "team-37");
 }

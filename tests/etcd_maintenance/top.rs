@@ -61,8 +61,7 @@ fn a_member_and_its_snapshot_agree_with_etcdctl() {
             .etcdctl(0)
             .arg("txn")
             .input(format!("\n{}\n\n", String::from_iter(puts)))
-            .ok()
-            .unwrap();
+            .succeed();
     }
     assert!(data.put(0) && data.put(0));
     data.etcdctl(&[

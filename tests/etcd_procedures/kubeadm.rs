@@ -121,7 +121,7 @@ fn issue_for(lab: &Lab, lifetime: &str) {
             "all",
             "--config=/run/lab/short.yaml",
         ];
-        node.run(renew).unwrap().ok().unwrap();
+        node.run(renew).unwrap().succeed();
     }
 }
 
@@ -134,8 +134,7 @@ pub fn expiring() {
             lab.node(node)
                 .run(["pgrep", "-x", "kube-apiserver"])
                 .unwrap()
-                .ok()
-                .unwrap()
+                .succeed()
         })
     };
     let (report, before) = (operator.report("cert-expiring"), servers());

@@ -140,10 +140,7 @@ pub fn commands(output: &str) -> impl Iterator<Item = &str> {
 
 /// The keys and values below `prefix`, as one member has them.
 pub fn data(etcdctl: Run, prefix: &str) -> String {
-    let data = etcdctl
-        .args(["get", prefix, "--prefix", "--hex"])
-        .ok()
-        .unwrap();
+    let data = etcdctl.args(["get", prefix, "--prefix", "--hex"]).succeed();
     assert!(!data.is_empty());
     data
 }

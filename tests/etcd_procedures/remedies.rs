@@ -235,12 +235,11 @@ pub fn on_docker() {
         }
         operator.succeed("kubectl etcd-health db *.snapshot && rm *.snapshot");
     }
-    node.docker(["pause", "etcd"]).ok().unwrap();
+    node.docker(["pause", "etcd"]).succeed();
     operator.succeed(&operator.about_process().pop().unwrap());
     let state = node
         .docker(["inspect", "--format={{.State.Status}}", "etcd"])
-        .ok()
-        .unwrap();
+        .succeed();
     assert_eq!(state.trim(), "exited");
     operator.succeed(&format!(
         "kubectl etcd-replace restart {}",

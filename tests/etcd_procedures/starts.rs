@@ -23,8 +23,7 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
     lab.etcdctl(0)
         .args(["snapshot", "save"])
         .arg(snapshot)
-        .ok()
-        .unwrap();
+        .succeed();
     in_data("systemctl stop etcd; mv member /var/lib/original");
 
     in_data(

@@ -48,8 +48,7 @@ fn restore_separately(lab: &ServiceLab, flags: impl Fn(&lab::Node) -> String) {
     lab.etcdctl(0)
         .args(["snapshot", "save"])
         .arg(&snapshot)
-        .ok()
-        .unwrap();
+        .succeed();
     for node in lab.nodes() {
         fs::copy(&snapshot, node.host_path("/var/lib/snapshot.db")).unwrap();
         // After a peer has moved, an orderly stop can wait a minute for its dead connections.
@@ -120,7 +119,7 @@ pub fn one_moved_then_restored_separately() {
     // Without flags, every member gets the same ids and the peer URL localhost:2380.
     restore_separately(&lab, |_| String::new());
     for (node, key) in [(1, "/newest"), (1, "/newest"), (2, "/other")] {
-        lab.etcdctl(node).args(["put", key, "value"]).ok().unwrap();
+        lab.etcdctl(node).args(["put", key, "value"]).succeed();
     }
     let report = operator.report("restored-separately");
     let refusal = operator.paste(commands(&report).next().unwrap());
@@ -143,10 +142,7 @@ pub fn restored_without_later_writes() {
         let (name, url) = (&node.name, node.peer_url());
         format!("--name {name} --initial-cluster {name}={url} --initial-advertise-peer-urls {url}")
     });
-    lab.etcdctl(2)
-        .args(["put", "/newest", "value"])
-        .ok()
-        .unwrap();
+    lab.etcdctl(2).args(["put", "/newest", "value"]).succeed();
     operator.follow("restored-separately");
     assert_whole(&lab, &operator, &keys);
     data(lab.etcdctl(0), "/newest");

@@ -179,7 +179,7 @@ fn quorum_returns_before_the_stop() {
     outage.corrupt(&[1, 2]);
     let started_at = || {
         let inspect = ["inspect", "--format={{.State.StartedAt}}", "etcd"];
-        outage.lab.node(0).docker(inspect).ok().unwrap()
+        outage.lab.node(0).docker(inspect).succeed()
     };
     let before = started_at();
     let etcdctl = || outage.lab.etcdctl_on([outage.lab.node(0)]);
@@ -320,8 +320,7 @@ fn lost_by_a_plain_restore(outage: &Outage, survivor: usize, keys: &Keys) -> usi
     etcdctl()
         .args(["snapshot", "restore", "--skip-hash-check"])
         .arg(database)
-        .ok()
-        .unwrap();
+        .succeed();
     let mut etcd = Command::new(&binaries.etcd);
     etcd.args([
         "--listen-client-urls=unix://c:0",

@@ -64,11 +64,7 @@ fn health_and_recover_do_not_trust_a_database_that_lost_pages() {
         wait_for_read();
         // A snapshot makes the member commit, so that no replay can bring the records back.
         let snapshot = user.account.file("snapshot.db");
-        etcdctl()
-            .args(["snapshot", "save"])
-            .arg(snapshot)
-            .ok()
-            .unwrap();
+        etcdctl().args(["snapshot", "save"]).arg(snapshot).succeed();
         outage.kill(&[node]);
         unlink_leaf(&outage, node, leaves_after);
         lab.node(node).start_etcd().unwrap();

@@ -38,7 +38,7 @@ fn two_wiped_members_are_another_history() {
     let keys = outage.writers(&[2]).stop().acknowledged;
     outage.kill(&[2]);
     let put = ["put", "/writer/last", "x"];
-    lab.etcdctl_on([lab.node(0)]).args(put).ok().unwrap();
+    lab.etcdctl_on([lab.node(0)]).args(put).succeed();
     outage.kill(&[0, 1]);
     outage.wipe(&[0, 1]);
     let plan = advised_plan(user, "quorum-lost");
@@ -110,7 +110,7 @@ fn a_snapshot_is_not_restored_beside_its_running_cluster() {
     user.expect(&insisting, 0, "It cannot be known");
     outage.assert_recovered(&[0], &keys);
     let open = lab::Run::new("find").arg(data.join("member"));
-    assert_eq!(open.args(["-perm", "/077"]).ok().unwrap(), "");
+    assert_eq!(open.args(["-perm", "/077"]).succeed(), "");
     let mode = |path| fs::metadata(data.join(path)).unwrap().permissions().mode() & 0o777;
     assert_eq!((mode("member"), mode("member/snap/db")), (0o700, 0o600));
 }
@@ -123,7 +123,7 @@ fn a_first_member_that_cannot_start_is_rolled_back_and_a_lost_learner_is_removed
     outage.corrupt(&[1, 2]);
     let key = lab.node(0).host_path(&lab.node(0).certificate("-key"));
     fs::rename(&key, key.with_extension("away")).unwrap();
-    let container = || lab.node(0).docker(["ps", "--all", "--quiet"]).ok().unwrap();
+    let container = || lab.node(0).docker(["ps", "--all", "--quiet"]).succeed();
     let original = (outage.checksums("member"), container());
     let recover = ["recover", "--yes", &tool];
     user.expect(&recover, 3, "--even-if-would-fail");
@@ -205,7 +205,7 @@ pub fn missing_segment() {
     };
     while second_segment().is_none() {
         let put = lab.etcdctl_on([lab.node(0)]).args(["put", "/large"]);
-        put.input(vec![b'x'; 1_400_000]).ok().unwrap();
+        put.input(vec![b'x'; 1_400_000]).succeed();
     }
     outage.kill(&[2]);
     outage.crash(&[0, 1]);
@@ -236,7 +236,7 @@ pub fn moved_member() {
         "--peer-urls",
         &url,
     ];
-    lab.etcdctl_on([lab.node(0)]).args(update).ok().unwrap();
+    lab.etcdctl_on([lab.node(0)]).args(update).succeed();
     let flags = [
         ("initial-advertise-peer-urls", url.as_str()),
         ("listen-peer-urls", "https://0.0.0.0:2390"),
@@ -257,7 +257,7 @@ pub fn forced_out() {
     outage.kill(&[1]);
     outage.lab.wait_led(1).unwrap();
     let etcdctl = outage.lab.etcdctl_on([outage.lab.node(2)]);
-    etcdctl.args(["put", "late", "x"]).ok().unwrap();
+    etcdctl.args(["put", "late", "x"]).succeed();
     outage.kill(&[0, 2]);
     crate::random_mistakes::force(&outage, 1);
     outage.start(&[1]);

@@ -116,7 +116,7 @@ impl Outage {
                     .unwrap()
                     .flatten()
                 {
-                    let sum = lab::Run::new("cksum").arg(file.path()).ok().unwrap();
+                    let sum = lab::Run::new("cksum").arg(file.path()).succeed();
                     let name = file.file_name().into_string().unwrap();
                     checksums.insert(
                         (node.index, name),
@@ -147,8 +147,7 @@ impl Outage {
             self.lab
                 .etcdctl_on([node])
                 .args(["put", "after", "recovery"])
-                .ok()
-                .unwrap();
+                .succeed();
         }
         self.assert_released(nodes);
     }
@@ -162,7 +161,7 @@ impl Outage {
                 "--format={{.HostConfig.RestartPolicy.Name}}",
                 "etcd",
             ]);
-            assert_eq!(policy.ok().unwrap().trim(), "always");
+            assert_eq!(policy.succeed().trim(), "always");
             for entry in fs::read_dir(node.data_dir()).unwrap().flatten() {
                 assert!(
                     entry.file_name().to_string_lossy().starts_with("member"),
@@ -177,8 +176,7 @@ impl Outage {
         self.lab
             .etcdctl_on([self.lab.node(0)])
             .args(["snapshot", "save", &path])
-            .ok()
-            .unwrap();
+            .succeed();
         path
     }
 }

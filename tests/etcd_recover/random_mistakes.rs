@@ -460,6 +460,5 @@ fn restore(outage: &Outage, node: usize, backup: &str) {
         .args(["--initial-advertise-peer-urls", &lab.node(node).peer_url()])
         .args(["--initial-cluster-token=etcd-cluster-1", "--data-dir"])
         .arg(data)
-        .ok()
-        .unwrap();
+        .succeed();
 }

@@ -155,10 +155,7 @@ impl Release<'_> {
         let compile = Run::new("cc")
             .args(["-shared", "-fPIC", "-xc", "-", "-o"])
             .arg(&library);
-        compile
-            .input(include_str!("kill_after_step.c"))
-            .ok()
-            .unwrap();
+        compile.input(include_str!("kill_after_step.c")).succeed();
         // A pipe would stay open in the ssh processes that outlive the plugin.
         let file = fs::File::create(&log).unwrap();
         let status = (user
@@ -206,18 +203,13 @@ impl Site {
             assert!(
                 self.etcdctl(node)
                     .args(["get", &key])
-                    .ok()
-                    .unwrap()
+                    .succeed()
                     .contains(&key)
             );
             self.put(node, "/marker/after");
             let find = "find /var/lib/etcd /etc -ignore_readdir_race -name '*kubectl-etcd-*' ! -name '*quota*'";
             assert_eq!(
-                self.node(node)
-                    .run(["sh", "-c", find])
-                    .unwrap()
-                    .ok()
-                    .unwrap(),
+                self.node(node).run(["sh", "-c", find]).unwrap().succeed(),
                 ""
             );
         }
@@ -226,7 +218,7 @@ impl Site {
                 for node in lab.members() {
                     let policy =
                         node.docker(["inspect", "-f{{.HostConfig.RestartPolicy.Name}}", "etcd"]);
-                    assert_eq!(policy.ok().unwrap().trim(), "always");
+                    assert_eq!(policy.succeed().trim(), "always");
                 }
             }
             Self::Kubeadm(lab) => {
@@ -337,11 +329,11 @@ impl Site {
     }
 
     fn put(&self, node: usize, key: &str) {
-        self.etcdctl(node).args(["put", key, "x"]).ok().unwrap();
+        self.etcdctl(node).args(["put", key, "x"]).succeed();
     }
 
     fn voters(&self) -> usize {
-        let list = self.etcdctl(0).args(["member", "list"]).ok().unwrap();
+        let list = self.etcdctl(0).args(["member", "list"]).succeed();
         assert!(
             list.lines()
                 .all(|line| line.contains(" started") && line.ends_with("false")),

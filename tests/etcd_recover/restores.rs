@@ -54,8 +54,7 @@ fn put(etcdctl: impl Fn() -> Run, key: &str) {
     until("a quorum", 2 * PATIENCE, read).unwrap();
     etcdctl()
         .args(["put", &format!("/test/{key}"), "value"])
-        .ok()
-        .unwrap();
+        .succeed();
 }
 
 #[track_caller]
@@ -70,8 +69,7 @@ fn assert_healthy(user: &Operator, etcdctl: impl Fn(usize) -> Run, keys: &[&str]
     for node in 0..3 {
         let found = etcdctl(node)
             .args(["get", "/test/", "--prefix", "--keys-only"])
-            .ok()
-            .unwrap();
+            .succeed();
         assert_eq!(
             Vec::from_iter(found.lines().filter_map(|key| key.strip_prefix("/test/"))),
             keys
@@ -99,13 +97,12 @@ impl Units {
 
     fn back_up(&self, node: usize) {
         let path = self.lab.node(node).host_path("/var/lib/backup.db");
-        self.lab.etcdctl(node).args(["get", "x"]).ok().unwrap();
+        self.lab.etcdctl(node).args(["get", "x"]).succeed();
         self.lab
             .etcdctl(node)
             .args(["snapshot", "save"])
             .arg(path)
-            .ok()
-            .unwrap();
+            .succeed();
     }
 
     /// Restores each node's own backup.
@@ -364,18 +361,13 @@ pub fn kubeadm() {
     let etcdctl = |node| lab.etcdctl_on([lab.node(node)]);
     let restore = |from: &str, to: &str, later_key: &str| {
         let backup = user.account.file("backup.db");
-        etcdctl(0)
-            .args(["snapshot", "save"])
-            .arg(&backup)
-            .ok()
-            .unwrap();
+        etcdctl(0).args(["snapshot", "save"]).arg(&backup).succeed();
         put(|| etcdctl(0), later_key);
         let tool = Run::new(lab.binaries().etcdutl.clone().unwrap()).args(["snapshot", "restore"]);
         tool.arg(backup)
             .arg("--data-dir")
             .arg(node.host_path(to))
-            .ok()
-            .unwrap();
+            .succeed();
         let manifest = node.host_path("/etc/kubernetes/manifests/etcd.yaml");
         let [from, to] = [from, to].map(|directory| format!(" path: {directory}\n"));
         let text = fs::read_to_string(&manifest).unwrap();

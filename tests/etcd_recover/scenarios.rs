@@ -29,7 +29,7 @@ fn stale_leader() {
         "-j",
         "DROP",
     ];
-    iptables().args(rule).ok().unwrap();
+    iptables().args(rule).succeed();
     for _ in 0..5 {
         lab.etcdctl_on([lab.node(leader)])
             .args(["put", "stale", "x", "--command-timeout=500ms"])
@@ -40,11 +40,10 @@ fn stale_leader() {
     lab.wait_led(leader).unwrap();
     lab.etcdctl_on([lab.node(others[0])])
         .args(["put", "/writer/newer", "x"])
-        .ok()
-        .unwrap();
+        .succeed();
     keys.insert("/writer/newer".to_owned());
     outage.kill(&others);
-    iptables().arg("-F").ok().unwrap();
+    iptables().arg("-F").succeed();
     outage.corrupt(&others[..1]);
     outage.power_off(&others[1..]);
 
@@ -69,14 +68,13 @@ fn stale_leader() {
     outage.assert_recovered(&[leader, others[0]], &keys);
     // Health finds a member that is no longer listed through its peers' settings.
     for (node, peer) in [(leader, others[0]), (others[0], leader)] {
-        let settings = lab.node(node).docker(["inspect", "etcd"]).ok().unwrap();
+        let settings = lab.node(node).docker(["inspect", "etcd"]).succeed();
         assert!(settings.contains(&format!("{}=https://", outage.name(peer))));
     }
     assert_eq!(
         lab.etcdctl_on([lab.node(leader)])
             .args(["get", "stale"])
-            .ok()
-            .unwrap(),
+            .succeed(),
         ""
     );
 }
@@ -196,7 +194,7 @@ pub fn single_member() {
         .recover(&["--snapshot", &backup, "--source", &outage.name(0)]);
     outage.assert_recovered(&[0], &keys);
 
-    outage.lab.node(0).docker(["stop", "etcd"]).ok().unwrap();
+    outage.lab.node(0).docker(["stop", "etcd"]).succeed();
     std::fs::remove_dir_all(outage.lab.node(0).data_dir().join("member/wal")).unwrap();
     assert_eq!(outage.user.recover(&[])["loss"]["kind"], "unknown");
     outage.assert_recovered(&[0], &keys);
@@ -224,7 +222,7 @@ pub fn authentication() {
         "auth enable",
         "--user=root:s3cret put x y",
     ] {
-        etcdctl().args(words.split(' ')).ok().unwrap();
+        etcdctl().args(words.split(' ')).succeed();
     }
     outage.kill(&[1, 2]);
     outage.corrupt(&[1, 2]);
@@ -322,8 +320,7 @@ pub fn rehearsal() {
     eventually("the removal of the rehearsal", || {
         let names = node
             .docker(["ps", "--all", "--format={{.Names}}"])
-            .ok()
-            .unwrap();
+            .succeed();
         (names.trim() == "etcd").then_some(()).ok_or(names)
     });
 }

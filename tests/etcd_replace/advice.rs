@@ -74,7 +74,7 @@ fn a_first_member_that_started_over_does_not_replace_the_one_with_the_data() {
     };
     // As with kubeadm, the first member bootstraps alone and the second joins it.
     let pairs = [0, 1].map(|n| format!("{}={}", lab.node(n).member_name(), lab.node(n).peer_url()));
-    lab.node(2).docker(["rm", "--force", "etcd"]).ok().unwrap();
+    lab.node(2).docker(["rm", "--force", "etcd"]).succeed();
     wipe(0);
     wipe(1);
     stand.remake(0, |made| made.flag("initial-cluster", &pairs[0]));

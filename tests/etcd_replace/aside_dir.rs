@@ -14,7 +14,7 @@ const RECEIVED: &str = "0000000000000042.snap.db";
 /// A command on the broken member's node; its disk is mounted there alone.
 fn on_node(stand: &Stand, words: &[&str]) -> String {
     let run = stand.lab.node(1).run(words).unwrap();
-    run.ok().unwrap()
+    run.succeed()
 }
 
 /// A received snapshot that nobody took away fills the disk to its last block: there is no room even for

@@ -55,7 +55,7 @@ fn target(stand: &Stand) -> &Node {
 }
 
 fn docker<const N: usize>(stand: &Stand, words: [&str; N]) {
-    target(stand).docker(words).ok().unwrap();
+    target(stand).docker(words).succeed();
 }
 
 #[test]

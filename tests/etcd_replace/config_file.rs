@@ -5,7 +5,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use lab::PATIENCE;
+use lab::{PATIENCE, assert_contains};
 
 use crate::stand::Stand;
 
@@ -20,8 +20,7 @@ fn replaced_with_mount(mount: &str) {
         .node(1)
         .run(["rm", "-rf", FOLDER])
         .unwrap()
-        .ok()
-        .unwrap();
+        .succeed();
     stand.remake_with_settings_file(1, FILE, |made| made.options(["--volume", mount]));
     stand.lab.wait_healthy(PATIENCE).unwrap();
     let file = stand.lab.node(1).host_path(FILE);
@@ -44,10 +43,7 @@ fn replaced_with_mount(mount: &str) {
     assert_eq!(stand.inspect(1, "etcd")["Id"], container);
     let after = fs::read_to_string(&file).unwrap();
     assert!(after.starts_with("# kept by hand\n"), "{after}");
-    assert!(
-        after.contains("\ninitial-cluster-state: \"existing\"\n"),
-        "{after}"
-    );
+    assert_contains(&after, "\ninitial-cluster-state: \"existing\"\n");
     let others = |text: &str| -> Vec<String> {
         let lines = text
             .lines()

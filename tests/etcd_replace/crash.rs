@@ -86,12 +86,7 @@ impl Scene {
             assert_eq!(output.code, Some(0), "{at}: {output:?}");
         }
         stand.assert_whole();
-        let read = stand.lab.etcdctl_on([stand.lab.node(TARGET)]);
-        let read = read
-            .args(["get", "before", "--print-value-only"])
-            .ok()
-            .unwrap();
-        assert_eq!(read.trim(), "kill", "{at}");
+        assert_eq!(stand.lab.value(TARGET, "before"), "kill", "{at}");
         let ours: Vec<_> = stand
             .containers(TARGET)
             .into_iter()

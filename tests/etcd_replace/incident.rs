@@ -5,7 +5,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 
-use lab::Output;
+use lab::{Output, assert_contains};
 
 use crate::stand::{PATIENT, Stand, files};
 
@@ -30,10 +30,7 @@ fn the_broken_member_is_replaced_and_everything_of_the_old_one_is_kept() {
     assert_eq!(before["Config"]["Env"], after["Config"]["Env"]);
     assert_eq!(before["Config"]["Labels"], after["Config"]["Labels"]);
     let words = after["Config"]["Cmd"].to_string();
-    assert!(
-        words.contains("--initial-cluster-state=existing"),
-        "{words}"
-    );
+    assert_contains(&words, "--initial-cluster-state=existing");
 
     // Nothing was deleted: the container under another name, the data beside itself, inode by inode.
     let kept: Vec<String> = stand
@@ -75,8 +72,7 @@ fn the_broken_member_is_replaced_and_everything_of_the_old_one_is_kept() {
     let read = stand.lab.etcdctl_on([stand.lab.node(1)]);
     let read = read
         .args(["get", "kept", "--consistency=s", "--print-value-only"])
-        .ok()
-        .unwrap();
+        .succeed();
     assert_eq!(read.trim(), "value");
     cleanup_refuses_a_mount(&stand, aside.file_name().unwrap().to_str().unwrap());
 }
@@ -89,8 +85,7 @@ fn cleanup_refuses_a_mount(stand: &Stand, directory: &str) {
             .node(1)
             .run(["sh", "-ec", script])
             .unwrap()
-            .ok()
-            .unwrap()
+            .succeed()
     };
     let (name, data) = (stand.name(1), format!("/var/lib/etcd/{directory}"));
     let container = directory.replace("member.", "etcd-");

@@ -17,12 +17,7 @@ fn killed_at(mark: &str, node: usize) {
     let output = stand.plain(&["resume"]);
     assert_eq!(output.code, Some(0), "after {mark}: {output:?}");
     stand.assert_whole();
-    let read = stand.lab.etcdctl_on([stand.lab.node(node)]);
-    let read = read
-        .args(["get", "before", "--print-value-only"])
-        .ok()
-        .unwrap();
-    assert_eq!(read.trim(), mark);
+    assert_eq!(stand.lab.value(node, "before"), mark);
     let again = stand.plain(&["resume"]);
     assert_eq!(again.code, Some(2), "nothing is left to resume: {again:?}");
 }
@@ -134,7 +129,7 @@ fn a_new_member_that_lost_its_log_is_replaced_in_turn() {
     };
     stand.wait_listed_as(1, &stand.lab.node(1).member_name());
     let lost = entry().unwrap().hex();
-    stand.lab.node(1).docker(["stop", "etcd"]).ok().unwrap();
+    stand.lab.node(1).docker(["stop", "etcd"]).succeed();
     std::fs::remove_dir_all(stand.lab.node(1).data_dir().join("member/wal")).unwrap();
 
     stand.plain(&["resume"]).good();

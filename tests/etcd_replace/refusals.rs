@@ -160,8 +160,7 @@ fn the_container_is_gone(stand: &Stand) {
         .lab
         .node(1)
         .docker(["rm", "--force", "etcd"])
-        .ok()
-        .unwrap();
+        .succeed();
     let before = stand.picture(0, 1);
     let output = stand.replace(&["node", &stand.lab.node(1).member_name(), "--yes"]);
     output.assert_exit(3, &["(process-absent)"]);
@@ -175,7 +174,7 @@ fn a_stray_container_is_not_taken_for_the_member(stand: &Stand) {
     let node = stand.lab.node(1);
     let words = ["run", "--name", "etcd-backup", "--network", "none", &image];
     let stray = node.docker(words).arg("/usr/local/bin/etcd");
-    stray.arg("--version").ok().unwrap();
+    stray.arg("--version").succeed();
     let name = node.member_name();
     let said = assert_refused(stand, &name, "node-unreachable", 0, 1);
     assert!(said.contains("\"etcd-backup\" (Exited (0)"), "{said}");
@@ -189,7 +188,7 @@ fn a_stray_container_does_not_hide_the_member() {
     let node = stand.lab.node(1);
     let words = ["create", "--name", "etcd-backup", &image];
     let stray = node.docker(words).arg("/usr/local/bin/etcd");
-    stray.arg("--version").ok().unwrap();
+    stray.arg("--version").succeed();
     stand.replace(&["node", &stand.name(1), "--yes"]).good();
     stand.assert_whole();
 }
@@ -261,7 +260,7 @@ pub fn a_paused_process(stand: &Stand) {
 /// How far a member's cluster has come, by the answer to a command.
 fn revision(stand: &Stand, node: usize, words: &[&str]) -> u64 {
     let ctl = stand.lab.etcdctl_on([stand.lab.node(node)]);
-    let answer = ctl.args(words).args(["-w", "json"]).ok().unwrap();
+    let answer = ctl.args(words).args(["-w", "json"]).succeed();
     let answer: serde_json::Value = serde_json::from_str(&answer).unwrap();
     answer["header"]["revision"].as_u64().unwrap()
 }
@@ -335,8 +334,7 @@ fn another_replacement_is_in_progress(stand: &Stand) {
     let holder = r#"{"run":"theirs","who":"ann@there","since":"2026-11-22T10:00:00Z"}"#;
     let put = stand.lab.etcdctl_on([stand.lab.node(0)]);
     put.args(["put", "kubectl-etcd.io/replace/lock", holder])
-        .ok()
-        .unwrap();
+        .succeed();
     let text = assert_refused(stand, &stand.name(1), "another-replace", 0, 1);
     assert!(text.contains("ann@there"), "{text}");
     stand
@@ -448,8 +446,8 @@ fn settings_in_a_file_of_the_containers_own_layer() {
     });
     let file = stand.lab.node(1).host_path("/etc/etcd-layer/etcd.yaml");
     let copy = stand.lab.node(1).docker(["cp"]);
-    copy.arg(&file).arg("etcd:/etcd.yaml").ok().unwrap();
-    stand.lab.node(1).docker(["restart", "etcd"]).ok().unwrap();
+    copy.arg(&file).arg("etcd:/etcd.yaml").succeed();
+    stand.lab.node(1).docker(["restart", "etcd"]).succeed();
     healthy(&stand);
     stop_second(&stand);
     let text = assert_refused(&stand, &stand.name(1), "config-file", 0, 1);
@@ -528,8 +526,7 @@ fn another_container_lives_on_this_one(stand: &Stand) {
     run.args(["--volumes-from", "etcd"])
         .arg(image)
         .arg("idle")
-        .ok()
-        .unwrap();
+        .succeed();
     let text = assert_refused(stand, &stand.name(1), "referring-containers", 0, 1);
     assert!(text.contains("\"beside\" (its volumes)"), "{text}");
 }

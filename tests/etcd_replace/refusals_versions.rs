@@ -4,8 +4,8 @@
 
 use std::fs;
 
-use lab::LabSpec;
 use lab::setup::{EtcdBinaries, EtcdRelease};
+use lab::{LabSpec, assert_contains};
 
 use crate::refusals::assert_refused;
 use crate::stand::Stand;
@@ -25,17 +25,14 @@ fn with_another_etcd(stand: &Stand, etcd: &std::path::Path) {
     let node = stand.lab.node(TARGET);
     let image = stand.lab.image();
     node.docker(["create", "--name", "other", image, "x"])
-        .ok()
-        .unwrap();
+        .succeed();
     let copy = node
         .docker(["cp"])
         .arg(etcd)
         .arg("other:/usr/local/bin/etcd");
-    copy.ok().unwrap();
-    node.docker(["commit", "other", "other-etcd:1"])
-        .ok()
-        .unwrap();
-    node.docker(["rm", "other"]).ok().unwrap();
+    copy.succeed();
+    node.docker(["commit", "other", "other-etcd:1"]).succeed();
+    node.docker(["rm", "other"]).succeed();
     stand.remake_of(TARGET, "other-etcd:1", |_| {});
 }
 
@@ -43,7 +40,7 @@ fn with_another_etcd(stand: &Stand, etcd: &std::path::Path) {
 fn etcd_3_5_0_panics_after_a_removal() {
     let stand = broken("3.5.0");
     let said = assert_refused(&stand, &stand.name(TARGET), "etcd-3.5.0", 0, TARGET);
-    assert!(said.contains("upgrade"), "{said}");
+    assert_contains(&said, "upgrade");
 }
 
 #[test]
@@ -53,7 +50,7 @@ fn an_image_older_than_the_cluster() {
     let older = EtcdBinaries::of(&release).unwrap();
     with_another_etcd(&stand, &older.etcd);
     let said = assert_refused(&stand, &stand.name(TARGET), "image-too-old", 0, TARGET);
-    assert!(said.contains(&older.version), "{said}");
+    assert_contains(&said, &older.version);
 }
 
 /// There is no release this new to be had: what is asked of it is its version alone.
@@ -66,8 +63,8 @@ fn an_image_two_minor_versions_newer() {
     fs::set_permissions(&file, mode).unwrap();
     with_another_etcd(&stand, &file);
     let said = assert_refused(&stand, &stand.name(TARGET), "image-too-new", 0, TARGET);
-    assert!(
-        said.contains("3.6.4 does not start with --enable-v2 (unsupported-flags)"),
-        "{said}"
+    assert_contains(
+        &said,
+        "3.6.4 does not start with --enable-v2 (unsupported-flags)",
     );
 }

@@ -39,7 +39,7 @@ fn belongings(stand: &Stand) -> Vec<String> {
         ["network", "ls", "--format={{.ID}} {{.Name}}"].as_slice(),
         ["volume", "ls", "--format={{.Name}}"].as_slice(),
     ] {
-        let said = node.docker(words).ok().unwrap();
+        let said = node.docker(words).succeed();
         all.extend(said.lines().map(str::to_owned));
     }
     all.sort();
@@ -87,8 +87,7 @@ fn it_is_like_the_real_cluster_with_its_data_and_can_be_kept() {
         .lab
         .etcdctl_on([stand.lab.node(1)])
         .args(["snapshot", "save", snapshot])
-        .ok()
-        .unwrap();
+        .succeed();
 
     let name = stand.name(2);
     let access = stand.sockets();
@@ -129,7 +128,7 @@ fn it_is_like_the_real_cluster_with_its_data_and_can_be_kept() {
         .node(ON)
         .docker(["exec", "--env", "ETCDCTL_API=3", member]);
     let read = read.args(["etcdctl", "get", "of-the-real-one", "--print-value-only"]);
-    assert_eq!(read.ok().unwrap().trim(), "yes");
+    assert_eq!(read.succeed().trim(), "yes");
     assert_eq!(list, stand.lab.etcdctl(&["member", "list"]).unwrap().stdout);
 
     // What was kept stays until it is named.

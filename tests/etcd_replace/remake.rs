@@ -57,18 +57,17 @@ impl Stand {
         let (mut made, image) = self.prepare(node, |_| {});
         made.options(["--attach", "stdout", "--attach", "stderr"]);
         let machine = self.lab.node(node);
-        machine.docker(["rm", "--force", "etcd"]).ok().unwrap();
+        machine.docker(["rm", "--force", "etcd"]).succeed();
         let create = machine.docker(["create"]).args(&made.options).arg(image);
-        create.args(&made.command).ok().unwrap();
-        machine.docker(["start", "etcd"]).ok().unwrap();
+        create.args(&made.command).succeed();
+        machine.docker(["start", "etcd"]).succeed();
     }
 
     fn run_instead(&self, node: usize, made: &Made, image: &str) {
         self.lab
             .node(node)
             .docker(["rm", "--force", "etcd"])
-            .ok()
-            .unwrap();
+            .succeed();
         self.run(node, made, image);
     }
 
@@ -77,8 +76,7 @@ impl Stand {
         run.args(&made.options)
             .arg(image)
             .args(&made.command)
-            .ok()
-            .unwrap();
+            .succeed();
     }
 
     fn prepare(&self, node: usize, change: impl FnOnce(&mut Made)) -> (Made, String) {

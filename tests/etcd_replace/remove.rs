@@ -117,7 +117,7 @@ fn a_member_that_its_peers_reach_is_not_gone(stand: &Stand) {
     let workstation = lab.network().host().to_string();
     let rule = ["-A", "INPUT", "-s", &workstation, "-j", "DROP"];
     let iptables = lab.node(4).in_network(["iptables", "-w"]);
-    iptables.args(rule).ok().unwrap();
+    iptables.args(rule).succeed();
     let report = health(stand, &access);
     assert_eq!(report["findings"][0]["id"], "member-unreachable");
     assert_eq!(lab::advised(&report, "remove"), [""; 0]);
@@ -215,7 +215,7 @@ fn a_failed_join(stand: &Stand) {
     let (lab, access) = (&stand.lab, engines(stand, 1));
     let url = lab.node(1).peer_url();
     let add = lab.etcdctl_on([lab.node(0)]).args(["member", "add", "n2"]);
-    add.args(["--peer-urls", &url]).ok().unwrap();
+    add.args(["--peer-urls", &url]).succeed();
     let dry_run = advice(stand, &access, "recover ");
     let report = health(stand, &access);
     let remedy = report["findings"][0]["remedy"]["text"].as_str().unwrap();

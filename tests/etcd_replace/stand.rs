@@ -134,11 +134,7 @@ impl Stand {
     /// The target comes back from two restarts as the same member.
     pub fn assert_survives_restarts(&self, node: usize) {
         for _ in 0..2 {
-            self.lab
-                .node(node)
-                .docker(["restart", "etcd"])
-                .ok()
-                .unwrap();
+            self.lab.node(node).docker(["restart", "etcd"]).succeed();
             self.lab.wait_healthy(PATIENCE).unwrap();
         }
         self.assert_whole();
@@ -150,7 +146,7 @@ impl Stand {
             for side in ["--dport", "--sport"] {
                 let rule = ["-A", chain, "-p", "tcp", side, "2380", "-j", "DROP"];
                 let iptables = self.lab.node(node).in_network(["iptables", "-w"]);
-                iptables.args(rule).ok().unwrap();
+                iptables.args(rule).succeed();
             }
         }
     }
@@ -158,7 +154,7 @@ impl Stand {
     /// Undoes [`Stand::cut`].
     pub fn mend(&self, node: usize) {
         let iptables = self.lab.node(node).in_network(["iptables", "-w", "-F"]);
-        iptables.ok().unwrap();
+        iptables.succeed();
     }
 
     /// Waits until the list has this name for the member of a node.
@@ -184,8 +180,7 @@ impl Stand {
             .lab
             .node(node)
             .docker(["ps", "--all", "--format", "{{.Names}}"])
-            .ok()
-            .unwrap();
+            .succeed();
         let mut names: Vec<String> = all.lines().map(str::to_owned).collect();
         names.sort();
         names
@@ -275,7 +270,7 @@ pub fn files(folder: &Path) -> Vec<String> {
 }
 
 pub fn inspect(node: &Node, container: &str) -> Value {
-    let text = node.docker(["inspect", container]).ok().unwrap();
+    let text = node.docker(["inspect", container]).succeed();
     let mut list: Value = serde_json::from_str(&text).unwrap();
     list[0].take()
 }

@@ -27,7 +27,7 @@ pub fn the_reported_cause_is_refused(stand: &Stand) {
 }
 
 fn docker(stand: &Stand, verb: &str) {
-    stand.lab.node(TARGET).docker([verb, "etcd"]).ok().unwrap();
+    stand.lab.node(TARGET).docker([verb, "etcd"]).succeed();
 }
 
 fn wait_for_log(stand: &Stand, text: &str) {

@@ -406,7 +406,7 @@ fn a_changed_sub_revision_does_not_remove_its_key(recorded: &Recorded) {
     let files = tempfile::tempdir().unwrap();
     let archive = include_bytes!("changed-sub-revision.tar.xz").to_vec();
     let tar = lab::Run::new("tar").arg("-xJf-").dir(files.path());
-    tar.input(archive).ok().unwrap();
+    tar.input(archive).succeed();
     let mut case = recorded.case();
     case.inputs
         .extend(["m0", "m1", "m2"].map(|member| files.path().join(member)));
@@ -423,7 +423,7 @@ fn a_changed_revision_is_noticed_in_any_order_of_the_files(recorded: &Recorded) 
     let files = tempfile::tempdir().unwrap();
     let archive = include_bytes!("changed-revisions.tar.xz").to_vec();
     let tar = lab::Run::new("tar").arg("-xJf-").dir(files.path());
-    tar.input(archive).ok().unwrap();
+    tar.input(archive).succeed();
     let refused_case = |name: &str, order: &str| {
         let mut case = recorded.case();
         let path = |member| files.path().join(format!("{name}/m{member}"));

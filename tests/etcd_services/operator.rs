@@ -189,7 +189,7 @@ impl Operator {
             "--keys-only",
             "--consistency=s",
         ]);
-        assert_eq!(seeded.ok().unwrap().split_whitespace().count(), 128);
+        assert_eq!(seeded.succeed().split_whitespace().count(), 128);
         assert!(
             !Run::new("grep")
                 .args(["-rqF", Style::TOKEN])

@@ -3,7 +3,7 @@
 //! RKE2 and k3s. These are STAND-INS unless `LAB_RKE2_BINARY` or `LAB_K3S_BINARY` names a binary.
 
 use lab::Style::{K3s, Rke2};
-use lab::{Scenarios, health_binary};
+use lab::{Scenarios, assert_contains, health_binary};
 use serde_json::{Value, json};
 
 use crate::operator::{Operator, REPLACE, power_cut_steps};
@@ -49,10 +49,8 @@ fn k3s_servers_rejoin_their_cluster() {
         )
     });
     let file = operator.shell(0, "cat /etc/rancher/k3s/config.yaml.d/99-kubectl-etcd.yaml");
-    assert!(
-        file.contains("\nserver:") && file.contains(BLOCKS_RESET),
-        "{file}"
-    );
+    assert_contains(&file, "\nserver:");
+    assert_contains(&file, BLOCKS_RESET);
     let reset = operator
         .lab
         .shell(0, "/usr/local/bin/k3s server --cluster-reset >&2");
@@ -139,7 +137,7 @@ fn http_endpoints_are_read(operator: &Operator) {
     nodes.sort_unstable();
     assert_eq!(nodes, ["n2", "n3"]);
     let text = operator.on_node(0, health_binary(), "-o wide").stdout;
-    assert!(text.contains("Not checked on n"), "{text}");
+    assert_contains(&text, "Not checked on n");
 }
 
 /// Runs `check` while the second server has these lines at the end of its configuration.
@@ -175,7 +173,7 @@ fn a_server_that_could_not_join_is_refused(operator: &Operator) {
     let done = operator.on_node(1, REPLACE, "node n2 --even-if-healthy");
     let text = done.stdout + &done.stderr;
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(text.contains("were not compared"), "{text}");
+    assert_contains(&text, "were not compared");
 }
 
 fn the_last_duplicate_key_wins(operator: &Operator) {

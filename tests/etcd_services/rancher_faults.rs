@@ -5,7 +5,9 @@
 use std::time::Duration;
 
 use lab::Style::{K3s, Rke2};
-use lab::{Output, PATIENCE, Scenarios, Style, Writers, eventually, health_binary, until};
+use lab::{
+    Output, PATIENCE, Scenarios, Style, Writers, assert_contains, eventually, health_binary, until,
+};
 use serde_json::Value;
 
 use crate::operator::{Operator, REPLACE};
@@ -114,10 +116,8 @@ fn rke2_is_diagnosed_and_removed() {
         );
         let findings = operator.health()["findings"].to_string();
         operator.shell(1, &format!("rm -r {credentials}; {restart}"));
-        assert!(
-            findings.contains("server-not-running") && findings.contains("newer-credentials"),
-            "{findings}"
-        );
+        assert_contains(&findings, "server-not-running");
+        assert_contains(&findings, "newer-credentials");
     });
     scenarios.run("ownership", || {
         operator.shell(
@@ -213,7 +213,7 @@ fn fill(operator: &Operator) {
     }
     operator.replace("restart --ssh n1 --yes", 0, &[]);
     let error = operator.lab.fill(0..30).unwrap_err().to_string();
-    assert!(error.contains("space exceeded"), "{error}");
+    assert_contains(&error, "space exceeded");
 }
 
 fn cure_full_database(name: &str, style: Style) {
@@ -292,11 +292,7 @@ fn lose_two_members(operator: &Operator) {
         }
     });
     let report = report_with(operator, "quorum-lost");
-    assert!(
-        report["plan"].to_string().contains("recover --dry-run"),
-        "{:#}",
-        report["plan"]
-    );
+    assert_contains(&report["plan"], "recover --dry-run");
 }
 
 /// Runs `recover` up to the manual restore, and returns its instructions.
@@ -416,6 +412,5 @@ fn k3s_is_recovered_twice() {
         .lab
         .etcdctl(0)
         .args(["put", "after", "recovery"])
-        .ok()
-        .unwrap();
+        .succeed();
 }

@@ -33,7 +33,7 @@ fn the_successor_of_a_lost_machine_joins_at_another_address() {
     );
 
     let unplug = ["link", "set", &lab.node(GONE).cable, "down"];
-    Run::new("ip").args(unplug).ok().unwrap();
+    Run::new("ip").args(unplug).succeed();
     let removal = until("the advice to remove the member", PATIENCE, || {
         let report = operator.health();
         let command = lab::advised(&report, "remove").pop();

@@ -35,7 +35,7 @@ impl Site {
             include_str!("faults.sh")
         );
         let run = self.lab.node(FAULTY).run(["sh", "-c", &script]).unwrap();
-        run.within(2 * PATIENCE).ok().unwrap();
+        run.within(2 * PATIENCE).succeed();
     }
 
     pub fn inject(&self, fault: &str) {
@@ -71,8 +71,7 @@ impl Site {
             .lab
             .etcdctl(index)
             .args(["endpoint", "status"])
-            .ok()
-            .unwrap();
+            .succeed();
         let id = status.split(", ").nth(1).unwrap();
         eventually("the transfer of the leadership", || {
             let has_moved =

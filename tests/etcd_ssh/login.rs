@@ -52,8 +52,7 @@ fn a_pattern_covers_the_nodes_of_the_context(user: &Workstation) {
         .kubectl()
         .unwrap()
         .args(["config", "current-context"])
-        .ok()
-        .unwrap();
+        .succeed();
     let directory = user.account.file(".config/kubectl-etcd/contexts");
     fs::create_dir_all(&directory).unwrap();
     fs::write(

@@ -73,12 +73,7 @@ fn repair(step: &str) {
     user.assert_nothing_left();
 
     user.open_firewall();
-    let get = user.lab.etcdctl_on([user.lab.node(TARGET)]);
-    let value = get
-        .args(["get", "written", "--print-value-only"])
-        .ok()
-        .unwrap();
-    assert_eq!(value.trim(), "before");
+    assert_eq!(user.lab.value(TARGET, "written"), "before");
 }
 
 /// Kills the plugin's ssh clients when `step` starts. Returns whether it succeeded, and its output.

@@ -124,7 +124,7 @@ fn a_jump_host_waits_for_its_user(user: &Workstation) {
     let askpass = setup.directory.path().join("askpass");
     let script = format!("#!/bin/sh\necho {}\n", base::shell::quote(PASSWORD));
     let install = Run::new("install").arg("/dev/stdin").arg(&askpass);
-    install.input(script).ok().unwrap();
+    install.input(script).succeed();
     let mut health = setup.health("ubuntu");
     health.env("SSH_ASKPASS", askpass);
     assert_reached_all_nodes(&expect(health.env("SSH_ASKPASS_REQUIRE", "force"), 0, &[]));
@@ -145,7 +145,7 @@ fn a_jump_host_waits_for_its_user(user: &Workstation) {
 
 fn a_dead_master_is_bypassed(user: &Workstation) {
     let setup = Setup::new(user, &[OpenMaster]);
-    let client = setup.ssh(&["ubuntu@n1", "echo $SSH_CLIENT"]).ok().unwrap();
+    let client = setup.ssh(&["ubuntu@n1", "echo $SSH_CLIENT"]).succeed();
     let port = client.split(' ').nth(1).unwrap();
     let rule = format!("iptables -w -A INPUT -p tcp --sport {port} --dport 22 -j DROP");
     user.on_node(0, &rule);
@@ -181,7 +181,7 @@ impl<'a> Setup<'a> {
                     let (plain, key) = (user.lab.folder().join("ssh/user"), format!("{path}/key"));
                     fs::copy(&plain, &key).unwrap();
                     let encrypt = ["-qp", "-a1", "-P", "", "-N", PASSWORD, "-f", &key];
-                    Run::new("ssh-keygen").args(encrypt).ok().unwrap();
+                    Run::new("ssh-keygen").args(encrypt).succeed();
                     rest = rest.replace(plain.to_str().unwrap(), &key);
                     config += "LogLevel QUIET\n";
                 }
@@ -197,7 +197,7 @@ impl<'a> Setup<'a> {
             for node in user.lab.nodes() {
                 let destination = format!("ubuntu@{}", node.address);
                 let login = ["-T", "-oRemoteCommand=none", &destination, "true"];
-                setup.ssh(&login).ok().unwrap();
+                setup.ssh(&login).succeed();
             }
         }
         setup

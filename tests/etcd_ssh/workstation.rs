@@ -25,7 +25,7 @@ impl Workstation {
             lab.ssh().wrapper_folder.display()
         );
         let install = Run::new("sh").args(["-c", "cat >ssh && chmod +x ssh"]);
-        install.dir(&home).input(script).ok().unwrap();
+        install.dir(&home).input(script).succeed();
         let path = format!("{}:/usr/bin:/bin", home.display());
         let account = account.env("PATH", path).env("TMPDIR", home);
         Self { lab, account }
@@ -67,8 +67,7 @@ impl Workstation {
             .node(node)
             .run(["sh", "-ec", script])
             .unwrap()
-            .ok()
-            .unwrap()
+            .succeed()
     }
 
     /// The nodes still reach each other, but accept only ssh from the workstation.

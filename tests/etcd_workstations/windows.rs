@@ -75,8 +75,7 @@ fn checks_and_maintenance_work_through_endpoints() {
         cluster
             .etcdctl(0)
             .args(["member", "list"])
-            .ok()
-            .unwrap()
+            .succeed()
             .lines()
             .count(),
         4

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::io::Write as _;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use super::Engine;
+use super::{Engine, Output};
 
 /// Images with and without each default, all of the one static busybox.
 const IMAGES: &[(&str, &[&str])] = &[
@@ -84,36 +83,13 @@ pub fn make(engine: &Engine) {
     assert!(packed.unwrap().success());
     let mut import = engine.command();
     import.arg("import").arg(&tar).arg(engine.image("plain"));
-    succeeds("plain", import, "");
+    Output::with_input(import, "").good();
     for (name, lines) in IMAGES.iter().filter(|(_, lines)| !lines.is_empty()) {
         let mut build = engine.command();
         // The engine's own builder: no further program is needed.
         build.env("DOCKER_BUILDKIT", "0");
         build.args(["build", "--quiet", "--tag", &engine.image(name), "-"]);
-        succeeds(
-            name,
-            build,
-            &format!("FROM {}\n{}\n", engine.image("plain"), lines.join("\n")),
-        );
+        let file = format!("FROM {}\n{}\n", engine.image("plain"), lines.join("\n"));
+        Output::with_input(build, &file).good();
     }
-}
-
-fn succeeds(name: &str, mut command: Command, input: &str) {
-    command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped());
-    let mut child = command.spawn().unwrap();
-    child
-        .stdin
-        .take()
-        .unwrap()
-        .write_all(input.as_bytes())
-        .unwrap();
-    let done = child.wait_with_output().unwrap();
-    assert!(
-        done.status.success(),
-        "{name}: {}",
-        String::from_utf8_lossy(&done.stderr)
-    );
 }

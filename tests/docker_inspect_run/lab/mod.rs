@@ -17,4 +17,4 @@ pub use engine::{Engine, private, sid, system, trixie};
 pub use podman::podman;
 pub use proxy::{Proxy, When};
 pub use strict::differences;
-pub use tool::{command, program, run_in_shell, tool, tool_with_input};
+pub use tool::{command, program, recreate_to_fail, run_in_shell, tool, tool_with_input};

@@ -30,6 +30,12 @@ pub fn tool<S: AsRef<str>>(engine: &Engine, words: &[S]) -> Output {
     Output::of(command().arg("--host").arg(engine.host()).args(words))
 }
 
+/// Recreates a container with the argument that makes it exit.
+pub fn recreate_to_fail(engine: &Engine, name: &str) -> Output {
+    let flags = "--recreate --yes --stay-up 1 --set-arg mode=fail";
+    tool(engine, &Vec::from_iter(flags.split(' ').chain([name])))
+}
+
 /// Runs the tool with text on its stdin and no engine.
 pub fn tool_with_input(words: &[&str], input: &str) -> Output {
     let mut command = command();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::service::{GO, assert_as_before, assert_made_anew, go, names, service, starts, words};
 use super::steps::through;
-use crate::lab::{Output, Proxy, When, sid, tool};
+use crate::lab::{Output, Proxy, When, recreate_to_fail, sid, tool};
 
 #[test]
 fn what_cannot_be_made_leaves_the_running_one_untouched() {
@@ -164,18 +164,7 @@ fn containers_that_refer_to_it_are_named_and_refused() {
 fn a_vanishing_container_is_held_and_brought_back() {
     let engine = sid();
     let name = service(engine, "vanishing", &["--rm"]);
-    let out = tool(
-        engine,
-        &[
-            "--recreate",
-            "--yes",
-            "--stay-up",
-            "1",
-            "--set-arg",
-            "mode=fail",
-            &name,
-        ],
-    );
+    let out = recreate_to_fail(engine, &name);
     out.assert_exit(1, &["created with --rm"]);
     let back = engine.inspect(&name);
     assert_eq!(back["HostConfig"]["AutoRemove"], true);

@@ -5,7 +5,7 @@
 use serde_json::json;
 
 use super::service::{GO, assert_as_before, assert_made_anew, go, names, service, starts};
-use crate::lab::{differences, podman, sid, system, tool, trixie};
+use crate::lab::{differences, podman, recreate_to_fail, sid, system, tool, trixie};
 
 #[test]
 fn it_takes_the_old_ones_place_on_every_engine() {
@@ -40,18 +40,7 @@ fn it_does_so_behind_podmans_socket_too() {
     go(engine, &name).good();
     assert_made_anew(engine, &name, "no", 1);
     let before = engine.inspect(&name);
-    let out = tool(
-        engine,
-        &[
-            "--recreate",
-            "--yes",
-            "--stay-up",
-            "1",
-            "--set-arg",
-            "mode=fail",
-            &name,
-        ],
-    );
+    let out = recreate_to_fail(engine, &name);
     out.assert_exit(1, &[]);
     assert_as_before(engine, &name, &before);
     engine.remove(&name);

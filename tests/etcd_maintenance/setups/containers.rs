@@ -2,6 +2,7 @@
 
 //! Containers whose URLs are only valid in their own network.
 
+use lab::assert_contains;
 use serde_json::json;
 
 use super::{Engines, follow, wait_for};
@@ -91,11 +92,7 @@ fn a_single_container_and_its_limits() {
         0,
         "docker update --cpu-quota -1 my-etcd; docker rm -f my-etcd",
     );
-    assert!(
-        report["findings"][0]["cause"]
-            .to_string()
-            .contains("--cpu-quota 1000")
-    );
+    assert_contains(&report["findings"][0]["cause"], "--cpu-quota 1000");
 }
 
 #[test]

@@ -96,8 +96,7 @@ impl Engines {
                 &format!("IMAGE={}; {script}", self.lab.image()),
             ])
             .unwrap()
-            .ok()
-            .unwrap()
+            .succeed()
     }
 
     fn compose(&self, file: &Value, arguments: &[&str]) {
@@ -114,8 +113,7 @@ impl Engines {
             .args(["--project-name", "demo", "--file"])
             .arg(path)
             .args(arguments)
-            .ok()
-            .unwrap();
+            .succeed();
     }
 
     fn corrupt(&self, node: usize, container: &str, data_dir: &str) {

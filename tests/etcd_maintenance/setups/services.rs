@@ -117,8 +117,7 @@ fn ipv6_addresses() {
             "eth0",
             "nodad",
         ])
-        .ok()
-        .unwrap();
+        .succeed();
         keys = keys.replace(
             &format!("{},", node.name),
             &format!("{},{address},", node.name),

@@ -40,6 +40,13 @@ impl Lab {
             .collect()
     }
 
+    /// The value of a key, as the member on `node` serves it.
+    #[track_caller]
+    pub fn value(&self, node: usize, key: &str) -> String {
+        let get = self.etcdctl_on([self.node(node)]).args(["get", key]);
+        get.arg("--print-value-only").succeed().trim().to_owned()
+    }
+
     /// Checks with etcdctl that every member is listed, is healthy and holds the same data.
     ///
     /// # Panics

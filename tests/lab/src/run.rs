@@ -167,6 +167,15 @@ impl Run {
         })
     }
 
+    /// Like [`Run::ok`], but fails the test with the command and the end of its output.
+    #[track_caller]
+    pub fn succeed(self) -> String {
+        match self.ok() {
+            Ok(stdout) => stdout,
+            Err(error) => panic!("{error}"),
+        }
+    }
+
     /// Runs it for its effect and does not mind failure (clean-up of what may not be there).
     pub fn try_it(self) -> bool {
         self.done().is_ok_and(|done| done.success)

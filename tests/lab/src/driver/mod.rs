@@ -9,7 +9,7 @@ mod report;
 mod running;
 mod user;
 
-pub use output::Output;
+pub use output::{Output, assert_contains};
 pub use report::{advised, advised_replacement, is_healthy, is_problem, printed_commands};
 pub use running::Running;
 pub use user::{User, health_binary, user_command};

@@ -7,6 +7,13 @@ use std::process::{self, Command};
 use assert_cmd::assert::OutputAssertExt as _;
 use serde_json::Value;
 
+/// Checks that a text or a JSON value has the phrase, and shows all of it otherwise.
+#[track_caller]
+pub fn assert_contains(text: &(impl ToString + ?Sized), phrase: &str) {
+    let text = text.to_string();
+    assert!(text.contains(phrase), "no {phrase:?} in:\n{text}");
+}
+
 /// The result of one run of a plugin.
 #[derive(Debug)]
 pub struct Output {

@@ -178,10 +178,13 @@ impl Node {
     /// # Errors
     /// When the node does not run.
     pub fn run<S: AsRef<std::ffi::OsStr>>(&self, args: impl IntoIterator<Item = S>) -> Result<Run> {
+        Ok(Run::new("nsenter").args(self.nsenter_flags()?).args(args))
+    }
+
+    /// The flags with which `nsenter` enters all namespaces of a running node.
+    pub fn nsenter_flags(&self) -> Result<[String; 8]> {
         let pid = self.init_pid()?.to_string();
-        Ok(Run::new("nsenter")
-            .args(["-t", &pid, "-m", "-u", "-i", "-n", "-p", "--"])
-            .args(args))
+        Ok(["-t", &pid, "-m", "-u", "-i", "-n", "-p", "--"].map(String::from))
     }
 
     /// A command in the node's network alone (the host's files and processes).
