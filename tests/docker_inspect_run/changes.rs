@@ -2,6 +2,8 @@
 
 //! Changes on the way, comparison, redaction, saved files.
 
+use lab::assert_contains;
+
 use crate::lab::{Engine, run_in_shell, sid, system, tool, tool_with_input};
 
 /// A member of a cluster as people start it.
@@ -57,7 +59,7 @@ fn one_argument_is_changed_and_said() {
                 &name,
             ],
         );
-        assert_eq!(out.code, Some(0), "{}", out.stderr);
+        out.assert_exit(0, &[]);
         for said in [
             "--initial-cluster-state=new -> --initial-cluster-state=existing",
             "ETCD_INITIAL_CLUSTER_STATE=new -> ETCD_INITIAL_CLUSTER_STATE=existing",
@@ -83,14 +85,12 @@ fn one_argument_is_changed_and_said() {
             ])
         );
         let env = config["Env"].to_string();
-        assert!(
-            env.contains("STATE=existing") && env.contains("NEW=a b"),
-            "{env}"
-        );
+        assert_contains(&env, "STATE=existing");
+        assert_contains(&env, "NEW=a b");
         assert_eq!(config["Labels"]["app"], "two");
         assert_eq!(config["Image"], engine.image("cmd"));
         // The new image's own default is there, not the old one's.
-        assert!(env.contains("PATH=/bin\""), "{env}");
+        assert_contains(&env, "PATH=/bin\"");
 
         let diff = tool(engine, &["--diff", &copy, &name]).ok();
         for field in [
@@ -105,10 +105,8 @@ fn one_argument_is_changed_and_said() {
         let same = tool(engine, &["--diff", &name, &name]);
         assert_eq!((same.code, same.stdout.as_str()), (Some(0), ""));
         let own = tool(engine, &[&name, "--set-env", "A=1", "--diff"]).ok();
-        assert!(
-            own.contains("Config.Env[A]: (absent) -> \"1\"") && own.contains("Mounts[/anon]"),
-            "{own}"
-        );
+        assert_contains(&own, "Config.Env[A]: (absent) -> \"1\"");
+        assert_contains(&own, "Mounts[/anon]");
         // The new image's part is in it.
         let image = engine.image("cmd");
         let own = tool(engine, &[&name, "--image", &image, "--diff"]).ok();
@@ -138,7 +136,7 @@ fn a_change_that_matches_nothing_is_an_error() {
             "{}",
             out.stderr
         );
-        assert!(out.stderr.contains("nothing to change"), "{}", out.stderr);
+        out.assert_stderr("nothing to change");
     }
     engine.remove(&name);
 }
@@ -158,7 +156,7 @@ fn a_value_that_begins_with_a_dash_and_one_that_is_not_set() {
     let unset = tool(engine, &["-o", "argv", "--unset-arg", "offset", &name]).ok();
     assert!(unset.ends_with("\"/bin/p\",\"--on\"]\n"), "{unset}");
     let diff = tool(engine, &[&name, "--diff", &other]).ok();
-    assert!(diff.contains("Config.Env[BARE]: null -> \"\""), "{diff}");
+    assert_contains(&diff, "Config.Env[BARE]: null -> \"\"");
     for one in [&name, &other] {
         engine.remove(one);
     }
@@ -170,14 +168,14 @@ fn secrets_are_masked_in_every_format() {
     let name = etcd(engine, "secret");
     for format in ["shell", "argv", "compose", "json"] {
         let out = tool(engine, &["--redact", "-o", format, &name]);
-        assert_eq!(out.code, Some(0), "{}", out.stderr);
+        out.assert_exit(0, &[]);
         assert!(
             !out.stdout.contains("hunter2") && !out.stderr.contains("hunter2"),
             "{}",
             out.stdout
         );
-        assert!(out.stdout.contains("REDACTED"), "{}", out.stdout);
-        assert!(out.stderr.contains("1 value is redacted"), "{}", out.stderr);
+        out.assert_stdout("REDACTED");
+        out.assert_stderr("1 value is redacted");
     }
     engine.remove(&name);
 }
@@ -187,14 +185,8 @@ fn what_is_said_beside_the_command_shows_no_secret_either() {
     let engine = sid();
     let (name, other) = (etcd(engine, "aside"), etcd(engine, "aside-other"));
     let out = tool(engine, &["--set-env", "DB_PASSWORD=swordfish", &name]);
-    assert_eq!(out.code, Some(0), "{}", out.stderr);
-    assert!(
-        out.stderr
-            .contains("DB_PASSWORD=REDACTED -> DB_PASSWORD=REDACTED"),
-        "{}",
-        out.stderr
-    );
-    assert!(out.stdout.contains("swordfish"), "{}", out.stdout);
+    out.assert_exit(0, &["DB_PASSWORD=REDACTED -> DB_PASSWORD=REDACTED"]);
+    out.assert_stdout("swordfish");
     let words = [
         "--redact",
         "--set-env",
@@ -204,12 +196,7 @@ fn what_is_said_beside_the_command_shows_no_secret_either() {
         &name,
     ];
     let out = tool(engine, &words);
-    assert!(
-        out.stdout
-            .contains("Config.Env[DB_PASSWORD]: \"REDACTED\" -> \"REDACTED\""),
-        "{}",
-        out.stdout
-    );
+    out.assert_stdout("Config.Env[DB_PASSWORD]: \"REDACTED\" -> \"REDACTED\"");
     for text in [&out.stdout, &out.stderr] {
         assert!(
             !text.contains("hunter2") && !text.contains("swordfish"),
@@ -248,7 +235,7 @@ fn anonymous_volumes_keep_their_data_unless_fresh() {
         .unwrap()
         .to_owned();
     let kept = tool(engine, &[&name]).ok();
-    assert!(kept.contains(&format!("--volume {volume}:/anon")), "{kept}");
+    assert_contains(&kept, &format!("--volume {volume}:/anon"));
     let fresh = tool(engine, &["--fresh-volumes", &name]).ok();
     assert!(
         !fresh.contains(&volume) && fresh.contains("--volume /anon"),

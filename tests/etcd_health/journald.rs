@@ -3,7 +3,7 @@
 //! etcd as a unit of systemd's: what journald holds of it. journald, journalctl and etcd are real;
 //! of systemd itself only its folder is there, for it wants to be the machine's first process.
 
-use lab::Node;
+use lab::{Node, assert_contains};
 
 use crate::local::on_node;
 use crate::support::{PLUGIN, Run, break_second, findings, lab};
@@ -47,7 +47,7 @@ fn a_unit_that_is_down_is_explained_by_its_journal() {
         home.path(),
         &["-o", "json", "--fail-on", "degraded"],
     );
-    assert_eq!(healthy.code, 0, "{healthy:?}");
+    healthy.assert_exit(0, &[]);
 
     break_second(&lab, "multiref");
     node.stop_service("engine").expect("the engine ends");
@@ -58,29 +58,26 @@ fn a_unit_that_is_down_is_explained_by_its_journal() {
     };
     write("words", format!("{}\n", words.join("\n")));
     write("etcd.env", environment(node));
-    let pid = node.init_pid().expect("the node runs").to_string();
     let group = format!("kubectletcdlab{}.slice", std::process::id());
     let answer = Run::with("nsenter")
-        .args(["-t", &pid, "-m", "-u", "-i", "-n", "-p", "--"])
+        .args(node.nsenter_flags().expect("the node runs"))
         .args(["unshare", "--mount", "--pid", "--fork", "--mount-proc"])
         .args(["--kill-child", "--propagation", "private", "sh", SCRIPT])
         .args([&folder.path().display().to_string(), &group])
         .args([PLUGIN, "--via", "local", "-o", "json"])
         .at_home(home.path())
         .run();
-    assert_eq!(answer.code, 4, "{answer:?}");
+    answer.assert_exit(4, &[]);
     let report = answer.json();
     let top = &report["findings"][0];
     assert_eq!(top["id"], "db-multiref", "{:?}", findings(&report));
     let source = report["observation"]["access"]["source"].to_string();
-    assert!(source.contains("kubespray"), "{source}");
+    assert_contains(&source, "kubespray");
     let own = &report["observation"]["members"][1];
     assert_eq!(own["label"], "etcd-n2", "{own}");
     assert_eq!(own["process"]["kind"], "local-process", "{own}");
     assert_eq!(own["process"]["name"], "etcd", "{own}");
     let evidence = top["evidence"].to_string();
-    assert!(
-        evidence.contains("multiple references") && evidence.contains("journalctl --unit etcd"),
-        "{evidence}"
-    );
+    assert_contains(&evidence, "multiple references");
+    assert_contains(&evidence, "journalctl --unit etcd");
 }

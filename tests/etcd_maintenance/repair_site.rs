@@ -2,11 +2,10 @@
 
 //! A cluster of systemd members that can be given several faults at once.
 
-use lab::{PATIENCE, Run, ServiceLab, Style, until};
+use lab::{Run, ServiceLab, Style, User, eventually};
 use serde_json::Value;
 
 use crate::data::{Data, QUOTA};
-use crate::user::User;
 
 const KEYS: &str = "/acknowledged/";
 
@@ -52,7 +51,7 @@ impl Site {
             .iter()
             .any(|(_, it)| matches!(it, Fault::Paused | Fault::Gone))
         {
-            site.user.timeouts = ["2s", "5s"];
+            site.user.timeouts = Some(["2s", "5s"]);
         }
         for (node, fault) in faults {
             site.inject(*node, *fault);
@@ -126,8 +125,7 @@ impl Site {
                         "--data-dir",
                     ])
                     .arg(lab.node(node).host_path(directory).join("new"))
-                    .ok()
-                    .unwrap();
+                    .succeed();
                 stopped("mv new/member .; rmdir new");
             }
             // The peers cannot reach these addresses, so they keep running.
@@ -187,8 +185,7 @@ impl Site {
             .arg(&library);
         compile
             .input(include_str!("../etcd_recover/kill_after_step.c"))
-            .ok()
-            .unwrap();
+            .succeed();
         // A pipe would stay open in the ssh processes that outlive the plugin.
         let line = format!(
             "env KILL_AFTER={step} LD_PRELOAD={} {} >log 2>&1",
@@ -205,14 +202,13 @@ impl Site {
 
     /// Waits until the plan of the health report has these commands of the plugin, in this order.
     pub fn wait_for_plan(&self, verbs: &[&str]) {
-        until("the plan", PATIENCE, || {
+        eventually("the plan", || {
             let report = self.user.run(&self.user.health("")).stdout;
             let commands = report.split("$ kubectl etcd-replace ").skip(1);
             let is_expected = commands
                 .filter_map(|it| it.split(' ').next())
                 .eq(verbs.iter().copied());
             is_expected.then_some(()).ok_or(report)
-        })
-        .unwrap();
+        });
     }
 }

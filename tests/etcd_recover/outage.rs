@@ -7,7 +7,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use lab::{Lab, LabSpec, PATIENCE, SharedLab, Writers, Written, until};
+use lab::{Lab, LabSpec, SharedLab, Writers, Written, eventually};
 
 use crate::operator::{Operator, corrupt};
 
@@ -16,13 +16,10 @@ pub type Keys = BTreeSet<String>;
 /// Clients that write without a pause, so that a crash always interrupts some writes.
 pub fn start_writers(urls: &[String], tls: &[PathBuf; 3]) -> Writers {
     let writers = Writers::start(urls, tls, 6, Duration::ZERO).unwrap();
-    until("300 acknowledged writes", PATIENCE, || {
-        match writers.acknowledged() {
-            300.. => Ok(()),
-            count => Err(count.to_string()),
-        }
-    })
-    .unwrap();
+    eventually("300 acknowledged writes", || match writers.acknowledged() {
+        300.. => Ok(()),
+        count => Err(count.to_string()),
+    });
     writers
 }
 
@@ -119,7 +116,7 @@ impl Outage {
                     .unwrap()
                     .flatten()
                 {
-                    let sum = lab::Run::new("cksum").arg(file.path()).ok().unwrap();
+                    let sum = lab::Run::new("cksum").arg(file.path()).succeed();
                     let name = file.file_name().into_string().unwrap();
                     checksums.insert(
                         (node.index, name),
@@ -150,8 +147,7 @@ impl Outage {
             self.lab
                 .etcdctl_on([node])
                 .args(["put", "after", "recovery"])
-                .ok()
-                .unwrap();
+                .succeed();
         }
         self.assert_released(nodes);
     }
@@ -165,7 +161,7 @@ impl Outage {
                 "--format={{.HostConfig.RestartPolicy.Name}}",
                 "etcd",
             ]);
-            assert_eq!(policy.ok().unwrap().trim(), "always");
+            assert_eq!(policy.succeed().trim(), "always");
             for entry in fs::read_dir(node.data_dir()).unwrap().flatten() {
                 assert!(
                     entry.file_name().to_string_lossy().starts_with("member"),
@@ -176,18 +172,11 @@ impl Outage {
     }
 
     pub fn backup(&self) -> String {
-        let path = self
-            .user
-            .home
-            .path()
-            .join("back up.db")
-            .display()
-            .to_string();
+        let path = self.user.account.file("back up.db").display().to_string();
         self.lab
             .etcdctl_on([self.lab.node(0)])
             .args(["snapshot", "save", &path])
-            .ok()
-            .unwrap();
+            .succeed();
         path
     }
 }

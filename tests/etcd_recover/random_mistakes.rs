@@ -333,10 +333,7 @@ impl Round {
         self.story
             .push(format!("{verb}({})", output.code.unwrap_or(-1)));
         // `restart` has read files that the check did not, and names the next command.
-        let mut referrals = output
-            .stderr
-            .lines()
-            .filter_map(|it| it.trim().strip_prefix("$ "));
+        let mut referrals = lab::printed_commands(&output.stderr);
         match referrals
             .find(|it| is_start && it.contains("replace "))
             .map(|it| it.replace("kubectl-etcd_replace", "kubectl etcd-replace"))
@@ -463,6 +460,5 @@ fn restore(outage: &Outage, node: usize, backup: &str) {
         .args(["--initial-advertise-peer-urls", &lab.node(node).peer_url()])
         .args(["--initial-cluster-token=etcd-cluster-1", "--data-dir"])
         .arg(data)
-        .ok()
-        .unwrap();
+        .succeed();
 }

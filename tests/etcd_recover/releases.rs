@@ -10,9 +10,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use lab::fault::Fault;
-use lab::{
-    KubeletEndpoint, Lab, LabSpec, Node, PATIENCE, Run, Scenarios, ServiceLab, Style, until,
-};
+use lab::{KubeletEndpoint, Lab, LabSpec, Node, Run, Scenarios, ServiceLab, Style, eventually};
 
 use crate::operator::{Operator, REPLACE, etcdutl};
 use Operation::{Defrag, MoveLeader, Promote, Quota, Recover, Remove, Replace};
@@ -153,24 +151,25 @@ struct Release<'a> {
 
 impl Release<'_> {
     fn kill_after(&self, step: &str, user: &Operator, words: &[String]) {
-        let [library, log] = ["kill.so", "log"].map(|name| user.home.path().join(name));
+        let [library, log] = ["kill.so", "log"].map(|name| user.account.file(name));
         let compile = Run::new("cc")
             .args(["-shared", "-fPIC", "-xc", "-", "-o"])
             .arg(&library);
-        compile
-            .input(include_str!("kill_after_step.c"))
-            .ok()
-            .unwrap();
+        compile.input(include_str!("kill_after_step.c")).succeed();
         // A pipe would stay open in the ssh processes that outlive the plugin.
         let file = fs::File::create(&log).unwrap();
-        let status = (user.program(self.plugin).args(words).args(&user.access))
-            .args(["--yes", "--dial-timeout=5s", "--command-timeout=10s"])
-            .env("LD_PRELOAD", library)
-            .env("KILL_AFTER", step)
-            .stdout(file.try_clone().unwrap())
-            .stderr(file)
-            .status()
-            .unwrap();
+        let status = (user
+            .account
+            .command(self.plugin)
+            .args(words)
+            .args(&user.access))
+        .args(["--yes", "--dial-timeout=5s", "--command-timeout=10s"])
+        .env("LD_PRELOAD", library)
+        .env("KILL_AFTER", step)
+        .stdout(file.try_clone().unwrap())
+        .stderr(file)
+        .status()
+        .unwrap();
         assert_eq!(
             status.signal(),
             Some(9),
@@ -204,18 +203,13 @@ impl Site {
             assert!(
                 self.etcdctl(node)
                     .args(["get", &key])
-                    .ok()
-                    .unwrap()
+                    .succeed()
                     .contains(&key)
             );
             self.put(node, "/marker/after");
             let find = "find /var/lib/etcd /etc -ignore_readdir_race -name '*kubectl-etcd-*' ! -name '*quota*'";
             assert_eq!(
-                self.node(node)
-                    .run(["sh", "-c", find])
-                    .unwrap()
-                    .ok()
-                    .unwrap(),
+                self.node(node).run(["sh", "-c", find]).unwrap().succeed(),
                 ""
             );
         }
@@ -224,7 +218,7 @@ impl Site {
                 for node in lab.members() {
                     let policy =
                         node.docker(["inspect", "-f{{.HostConfig.RestartPolicy.Name}}", "etcd"]);
-                    assert_eq!(policy.ok().unwrap().trim(), "always");
+                    assert_eq!(policy.succeed().trim(), "always");
                 }
             }
             Self::Kubeadm(lab) => {
@@ -271,15 +265,14 @@ impl Site {
                 lab.add_member(1, /* learner */ true).unwrap();
                 lab.run_etcd_with(1, &[("initial-cluster-state", "existing")])
                     .unwrap();
-                until("the learner's data", PATIENCE, || {
+                eventually("the learner's data", || {
                     let read = self
                         .etcdctl(1)
                         .args(["get", "--prefix", "--consistency=s", "/marker"])
                         .ok()
                         .unwrap_or_default();
                     read.contains("/marker").then_some(()).ok_or(read)
-                })
-                .unwrap();
+                });
             }
             _ => {}
         }
@@ -336,11 +329,11 @@ impl Site {
     }
 
     fn put(&self, node: usize, key: &str) {
-        self.etcdctl(node).args(["put", key, "x"]).ok().unwrap();
+        self.etcdctl(node).args(["put", key, "x"]).succeed();
     }
 
     fn voters(&self) -> usize {
-        let list = self.etcdctl(0).args(["member", "list"]).ok().unwrap();
+        let list = self.etcdctl(0).args(["member", "list"]).succeed();
         assert!(
             list.lines()
                 .all(|line| line.contains(" started") && line.ends_with("false")),

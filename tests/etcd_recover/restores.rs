@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use lab::{Lab, LabSpec, Output, PATIENCE, Run, ServiceLab, Style, until};
+use lab::{Lab, LabSpec, Output, PATIENCE, Run, ServiceLab, Style, eventually, until};
 use serde_json::Value;
 
 use crate::operator::{Operator, etcdutl, step};
@@ -12,14 +12,13 @@ use crate::platforms::operator;
 
 /// The remedy of the first finding, once that has the id `finding`.
 fn remedy(user: &Operator, finding: &str) -> Value {
-    let remedy = until(finding, PATIENCE, || {
+    let remedy = eventually(finding, || {
         let findings = user.health()["findings"].take();
         let is_first = findings[0]["id"] == finding && findings[0]["remedy"]["choices"].is_array();
         is_first
             .then(|| findings[0]["remedy"].clone())
             .ok_or_else(|| format!("{findings:#}"))
-    })
-    .unwrap();
+    });
     println!("{remedy:#}");
     remedy
 }
@@ -55,20 +54,14 @@ fn put(etcdctl: impl Fn() -> Run, key: &str) {
     until("a quorum", 2 * PATIENCE, read).unwrap();
     etcdctl()
         .args(["put", &format!("/test/{key}"), "value"])
-        .ok()
-        .unwrap();
+        .succeed();
 }
 
 #[track_caller]
 fn assert_healthy(user: &Operator, etcdctl: impl Fn(usize) -> Run, keys: &[&str]) {
     until("a healthy cluster", 2 * PATIENCE, || {
         let report = user.health();
-        let mut findings = report["findings"].as_array().unwrap().iter();
-        let is_healthy = report["quorum"]["healthy_voters"] == 3
-            && findings.all(|it| {
-                it["severity"] == "info" || lab::OF_THE_MACHINE.iter().any(|id| it["id"] == *id)
-            });
-        is_healthy
+        lab::is_healthy(&report, 3)
             .then_some(())
             .ok_or_else(|| format!("{:#}", report["findings"]))
     })
@@ -76,8 +69,7 @@ fn assert_healthy(user: &Operator, etcdctl: impl Fn(usize) -> Run, keys: &[&str]
     for node in 0..3 {
         let found = etcdctl(node)
             .args(["get", "/test/", "--prefix", "--keys-only"])
-            .ok()
-            .unwrap();
+            .succeed();
         assert_eq!(
             Vec::from_iter(found.lines().filter_map(|key| key.strip_prefix("/test/"))),
             keys
@@ -105,13 +97,12 @@ impl Units {
 
     fn back_up(&self, node: usize) {
         let path = self.lab.node(node).host_path("/var/lib/backup.db");
-        self.lab.etcdctl(node).args(["get", "x"]).ok().unwrap();
+        self.lab.etcdctl(node).args(["get", "x"]).succeed();
         self.lab
             .etcdctl(node)
             .args(["snapshot", "save"])
             .arg(path)
-            .ok()
-            .unwrap();
+            .succeed();
     }
 
     /// Restores each node's own backup.
@@ -369,19 +360,14 @@ pub fn kubeadm() {
     );
     let etcdctl = |node| lab.etcdctl_on([lab.node(node)]);
     let restore = |from: &str, to: &str, later_key: &str| {
-        let backup = user.home.path().join("backup.db");
-        etcdctl(0)
-            .args(["snapshot", "save"])
-            .arg(&backup)
-            .ok()
-            .unwrap();
+        let backup = user.account.file("backup.db");
+        etcdctl(0).args(["snapshot", "save"]).arg(&backup).succeed();
         put(|| etcdctl(0), later_key);
         let tool = Run::new(lab.binaries().etcdutl.clone().unwrap()).args(["snapshot", "restore"]);
         tool.arg(backup)
             .arg("--data-dir")
             .arg(node.host_path(to))
-            .ok()
-            .unwrap();
+            .succeed();
         let manifest = node.host_path("/etc/kubernetes/manifests/etcd.yaml");
         let [from, to] = [from, to].map(|directory| format!(" path: {directory}\n"));
         let text = fs::read_to_string(&manifest).unwrap();

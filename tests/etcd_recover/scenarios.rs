@@ -2,8 +2,7 @@
 
 //! The other ways to lose a quorum.
 
-use lab::fault::Fault;
-use lab::{LabSpec, Output, PATIENCE, until};
+use lab::{LabSpec, Output, eventually};
 use serde_json::json;
 
 use crate::operator::{NO_LOSS, REPLACE, etcdutl, step};
@@ -30,7 +29,7 @@ fn stale_leader() {
         "-j",
         "DROP",
     ];
-    iptables().args(rule).ok().unwrap();
+    iptables().args(rule).succeed();
     for _ in 0..5 {
         lab.etcdctl_on([lab.node(leader)])
             .args(["put", "stale", "x", "--command-timeout=500ms"])
@@ -41,11 +40,10 @@ fn stale_leader() {
     lab.wait_led(leader).unwrap();
     lab.etcdctl_on([lab.node(others[0])])
         .args(["put", "/writer/newer", "x"])
-        .ok()
-        .unwrap();
+        .succeed();
     keys.insert("/writer/newer".to_owned());
     outage.kill(&others);
-    iptables().arg("-F").ok().unwrap();
+    iptables().arg("-F").succeed();
     outage.corrupt(&others[..1]);
     outage.power_off(&others[1..]);
 
@@ -70,14 +68,13 @@ fn stale_leader() {
     outage.assert_recovered(&[leader, others[0]], &keys);
     // Health finds a member that is no longer listed through its peers' settings.
     for (node, peer) in [(leader, others[0]), (others[0], leader)] {
-        let settings = lab.node(node).docker(["inspect", "etcd"]).ok().unwrap();
+        let settings = lab.node(node).docker(["inspect", "etcd"]).succeed();
         assert!(settings.contains(&format!("{}=https://", outage.name(peer))));
     }
     assert_eq!(
         lab.etcdctl_on([lab.node(leader)])
             .args(["get", "stale"])
-            .ok()
-            .unwrap(),
+            .succeed(),
         ""
     );
 }
@@ -88,7 +85,7 @@ fn recover_without(outage: &Outage, gone: &[usize]) -> Keys {
     outage.kill(gone);
     let keys = writers.stop().acknowledged;
     outage.power_off(gone);
-    until("the loss of the leader", PATIENCE, || {
+    eventually("the loss of the leader", || {
         let status = outage
             .lab
             .etcdctl_on([outage.lab.node(0)])
@@ -97,8 +94,7 @@ fn recover_without(outage: &Outage, gone: &[usize]) -> Keys {
             .unwrap()
             .stdout;
         status.contains("no leader").then_some(()).ok_or(status)
-    })
-    .unwrap();
+    });
     let names: Vec<_> = gone.iter().map(|node| outage.name(*node)).collect();
     let flags: Vec<_> = names
         .iter()
@@ -153,10 +149,7 @@ pub fn three_of_five_gone() {
 pub fn nospace_alarm() {
     let outage = Outage::new();
     let keys = outage.writers(&[0, 1, 2]).stop().acknowledged;
-    outage
-        .lab
-        .break_(Fault::named("nospace-alarm").unwrap(), 2)
-        .unwrap();
+    outage.lab.inject("nospace-alarm", 2);
     outage.kill(&[0, 1, 2]);
     outage.corrupt(&[1]);
     outage.power_off(&[2]);
@@ -166,10 +159,7 @@ pub fn nospace_alarm() {
 
 pub fn learner() {
     let outage = Outage::new();
-    outage
-        .lab
-        .break_(Fault::named("learner-stuck").unwrap(), 2)
-        .unwrap();
+    outage.lab.inject("learner-stuck", 2);
     let keys = outage.crash(&[0, 1]);
     outage.corrupt(&[0]);
     let report = outage.user.recover(&[]);
@@ -204,7 +194,7 @@ pub fn single_member() {
         .recover(&["--snapshot", &backup, "--source", &outage.name(0)]);
     outage.assert_recovered(&[0], &keys);
 
-    outage.lab.node(0).docker(["stop", "etcd"]).ok().unwrap();
+    outage.lab.node(0).docker(["stop", "etcd"]).succeed();
     std::fs::remove_dir_all(outage.lab.node(0).data_dir().join("member/wal")).unwrap();
     assert_eq!(outage.user.recover(&[])["loss"]["kind"], "unknown");
     outage.assert_recovered(&[0], &keys);
@@ -232,7 +222,7 @@ pub fn authentication() {
         "auth enable",
         "--user=root:s3cret put x y",
     ] {
-        etcdctl().args(words.split(' ')).ok().unwrap();
+        etcdctl().args(words.split(' ')).succeed();
     }
     outage.kill(&[1, 2]);
     outage.corrupt(&[1, 2]);
@@ -285,10 +275,7 @@ pub fn first_member_lost() {
 
 pub fn full_disk() {
     let outage = Outage::new();
-    outage
-        .lab
-        .break_(lab::fault::Fault::named("disk-full").unwrap(), 1)
-        .unwrap();
+    outage.lab.inject("disk-full", 1);
     outage.kill(&[0, 1, 2]);
     outage.corrupt(&[0, 2]);
     outage
@@ -314,7 +301,7 @@ pub fn over_ssh() {
 pub fn rehearsal() {
     let outage = Outage::new();
     let (lab, node) = (&outage.lab, outage.lab.node(0));
-    let mut command = outage.user.program("nsenter");
+    let mut command = outage.user.account.command("nsenter");
     command.arg(format!("--net=/run/netns/{}", lab.network().namespace(0)));
     command.args([
         REPLACE,
@@ -328,14 +315,12 @@ pub fn rehearsal() {
     ]);
     let output = Output::of(command.args(lab.docker_flags()));
     println!("{}{}", output.stdout, output.stderr);
-    assert_eq!(output.code, Some(0));
-    assert!(output.stdout.contains("acknowledged keys were found"));
-    until("the removal of the rehearsal", PATIENCE, || {
+    output.assert_exit(0, &[]);
+    output.assert_stdout("acknowledged keys were found");
+    eventually("the removal of the rehearsal", || {
         let names = node
             .docker(["ps", "--all", "--format={{.Names}}"])
-            .ok()
-            .unwrap();
+            .succeed();
         (names.trim() == "etcd").then_some(()).ok_or(names)
-    })
-    .unwrap();
+    });
 }

@@ -352,7 +352,7 @@ fn a_defragmentation_after_an_alarm() {
         let case = recorded.damaged(|bytes| *bytes = defragmented[..end].to_vec());
         assert_refused(&case.run(&[ACCEPT]), "--auth-was-off");
         let ran = case.run(&[ACCEPT, "--auth-was-off"]);
-        assert_eq!(ran.code, Some(0), "{}", ran.stderr);
+        ran.assert_exit(0, &[]);
         // Without a tree, those two values cannot be told from damaged ones.
         let mut state = served(&start_restored(release, &case.file()));
         for key in ["tar", "snapshot"] {
@@ -406,7 +406,7 @@ fn a_changed_sub_revision_does_not_remove_its_key(recorded: &Recorded) {
     let files = tempfile::tempdir().unwrap();
     let archive = include_bytes!("changed-sub-revision.tar.xz").to_vec();
     let tar = lab::Run::new("tar").arg("-xJf-").dir(files.path());
-    tar.input(archive).ok().unwrap();
+    tar.input(archive).succeed();
     let mut case = recorded.case();
     case.inputs
         .extend(["m0", "m1", "m2"].map(|member| files.path().join(member)));
@@ -423,7 +423,7 @@ fn a_changed_revision_is_noticed_in_any_order_of_the_files(recorded: &Recorded) 
     let files = tempfile::tempdir().unwrap();
     let archive = include_bytes!("changed-revisions.tar.xz").to_vec();
     let tar = lab::Run::new("tar").arg("-xJf-").dir(files.path());
-    tar.input(archive).ok().unwrap();
+    tar.input(archive).succeed();
     let refused_case = |name: &str, order: &str| {
         let mut case = recorded.case();
         let path = |member| files.path().join(format!("{name}/m{member}"));

@@ -6,10 +6,8 @@ mod containers;
 mod services;
 mod tutorials;
 
-use lab::{Lab, LabSpec, PATIENCE, ServiceLab, Style, until};
+use lab::{Lab, LabSpec, PATIENCE, ServiceLab, Style, User, until};
 use serde_json::Value;
-
-use crate::user::User;
 
 /// Overwrites both meta pages of the database below the current directory.
 const CORRUPT: &str = "yes | head -c 8192 | dd of=member/snap/db conv=notrunc status=none";
@@ -98,8 +96,7 @@ impl Engines {
                 &format!("IMAGE={}; {script}", self.lab.image()),
             ])
             .unwrap()
-            .ok()
-            .unwrap()
+            .succeed()
     }
 
     fn compose(&self, file: &Value, arguments: &[&str]) {
@@ -116,8 +113,7 @@ impl Engines {
             .args(["--project-name", "demo", "--file"])
             .arg(path)
             .args(arguments)
-            .ok()
-            .unwrap();
+            .succeed();
     }
 
     fn corrupt(&self, node: usize, container: &str, data_dir: &str) {
