@@ -2,7 +2,7 @@
 
 //! The reasons to refuse the start, the stop or the restart of a member.
 
-use model::{MemberId, ProcessState};
+use model::MemberId;
 use planner::{Activity, Choice, Doubt, Hazard, Refusal, RefusalId, StartSafety};
 
 use super::{Candidate, quorum};
