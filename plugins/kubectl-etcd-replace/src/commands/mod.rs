@@ -17,6 +17,7 @@ mod rollback;
 mod salvage;
 mod snapshot;
 mod status;
+mod stop;
 mod unfinished;
 
 use base::error::ShownError;
@@ -37,6 +38,8 @@ pub enum Command {
     Plan(plan::PlanArgs),
     /// Start a stopped member, or restart members one at a time
     Restart(restart::RestartArgs),
+    /// Stop a member that endangers the cluster or keeps crashing
+    Stop(stop::StopArgs),
     /// Restore a cluster that has lost its quorum
     Recover(recover::RecoverArgs),
     /// Rebuild a snapshot from damaged data directories, without a cluster
@@ -84,6 +87,7 @@ pub fn run(command: Command, printer: Printer) -> Result<u8, ShownError> {
         let result = match command {
             Command::Repair(args) => Box::pin(repair::run(&args, printer)).await,
             Command::Restart(args) => Box::pin(restart::run(&args, printer)).await,
+            Command::Stop(args) => Box::pin(stop::run(&args, printer)).await,
             Command::Node(args) => node::run(&args, printer).await,
             Command::Plan(args) => plan::run(&args, printer).await,
             Command::Recover(args) => recover::run(&args, printer).await,

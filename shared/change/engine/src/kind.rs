@@ -18,10 +18,11 @@ pub enum Kind {
     Promote,
     MoveLeader,
     Restart,
+    Stop,
 }
 
 impl Kind {
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::Replace,
         Self::Recover,
         Self::Remove,
@@ -29,6 +30,7 @@ impl Kind {
         Self::Promote,
         Self::MoveLeader,
         Self::Restart,
+        Self::Stop,
     ];
 
     /// The word for one run in messages.
@@ -41,6 +43,7 @@ impl Kind {
             Self::Promote => "promotion",
             Self::MoveLeader => "leadership transfer",
             Self::Restart => "restart",
+            Self::Stop => "stop",
         }
     }
 

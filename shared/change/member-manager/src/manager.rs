@@ -133,6 +133,10 @@ pub trait MemberManager {
     /// Restores the saved definition and restart policy, and starts the process if it was running.
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError>;
 
+    /// Ends the process so that its supervisor does not start it again. A paused process is killed, because it
+    /// would otherwise reach its peers. Unlike [`stop`](Self::stop), this leaves no lock and changes no setting.
+    async fn halt(&self) -> Result<(), NodeError>;
+
     /// Starts, unpauses or restarts the member with its current definition. On return, a process that was
     /// running has exited, but its successor may not serve yet.
     async fn restart(&self) -> Result<(), NodeError>;

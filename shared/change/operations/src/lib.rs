@@ -21,6 +21,7 @@ pub mod restart;
 #[cfg(test)]
 mod simulation;
 mod steps;
+pub mod stop;
 
 pub use abandon::abandon;
 pub use engine::command::Continuation;

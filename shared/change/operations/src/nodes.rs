@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Opens the node of a member, for operations that can also work without it.
+//! Opens the node of a member.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
 use base::error::ShownError;
 use diagnosis::blockers::Candidate;
-use diagnosis::view::{MemberView, Target};
+use diagnosis::view::{ClusterView, MemberView, Target};
 use engine::target::ResolvedTarget;
 use engine::{Context, Failure};
 use machine::Machine;
 use member_manager::view::Obstacle;
 use member_manager::{MemberManager, NodeRequest, OpenOutcome};
 use model::{Observation, ProcessKind};
-use planner::Refusal;
+use planner::{Refusal, RefusalId};
 
 use crate::abandon::lock_file_refusal;
 
@@ -26,6 +26,17 @@ pub struct ReachedNode {
 
 pub fn obstacle_refusal(obstacle: &Obstacle) -> Refusal {
     Refusal::new(obstacle.refusal, &obstacle.sentence, &obstacle.remedy)
+}
+
+pub fn named_member<'v, 'a>(
+    view: &'v ClusterView<'a>,
+    name: &str,
+) -> Result<&'v MemberView<'a>, ShownError> {
+    let target = engine::target::find(view.observation, name, /* is_node */ false)?.target;
+    view.member_of(&target).ok_or_else(|| {
+        let hint = format!("List the members:\n  {}", view.commands().health_command());
+        ShownError::usage(format!("\"{name}\" is not a member of this cluster")).with_hint(hint)
+    })
 }
 
 pub fn resolve_member(member: &MemberView<'_>) -> ResolvedTarget {
@@ -72,6 +83,34 @@ pub async fn try_open(
     };
     let manager = manager.into();
     Ok(Some(ReachedNode { manager, machine }))
+}
+
+/// Like [`try_open`] without a helper pod, but refuses if the node is not reached.
+pub async fn open(
+    context: &Context,
+    view: &ClusterView<'_>,
+    target: &Target,
+) -> Result<ReachedNode, Failure> {
+    let process = view
+        .member_of(target)
+        .and_then(|it| it.observed.process.clone());
+    let resolved = ResolvedTarget {
+        target: target.clone(),
+        process,
+    };
+    let request = open_request(context, view.observation, &resolved);
+    if let Some(node) = try_open(context, &request, /* may_use_pod */ false).await? {
+        return Ok(node);
+    }
+    let sentence = format!(
+        "no Docker container, kubeadm pod or systemd service of {} was reached",
+        target.name
+    );
+    let remedy = "Reach its node with `--ssh USER@ADDRESS` or `--docker-host URL`. If a distribution manages etcd, use its tools.";
+    engine::refuse(
+        Refusal::new(RefusalId::NodeUnreachable, sentence, remedy)
+            .with_commands([view.commands().health_command()]),
+    )
 }
 
 /// Looks for another run's lock file on the other nodes, if an alarm has prevented the lock in etcd. Each run

@@ -15,6 +15,7 @@ use crate::remove::Removal;
 use crate::replace::Replacement;
 use crate::replace::promote::Promotion;
 use crate::restart::Restart;
+use crate::stop::Stop;
 
 pub struct Unfinished<'a> {
     /// The argument of `resume` or `rollback`: a run's id, or the name of its member.
@@ -123,6 +124,7 @@ impl Unfinished<'_> {
                     .await
             }
             Some((Kind::Restart, run)) => driver.drive(Restart::reopen(environment, run)).await,
+            Some((Kind::Stop, run)) => driver.drive(Stop::reopen(environment, run)).await,
             Some((Kind::Promote, run)) => driver.drive(Promotion::reopen(environment, run)).await,
             Some((Kind::Recover, run)) => {
                 let recovery = Recovery::reopen(environment, run, decisions);

@@ -16,6 +16,7 @@ use crate::registry::Driver;
 use crate::remove::{Removal, Request};
 use crate::replace::Repair;
 use crate::restart::Restart;
+use crate::stop::Stop;
 use crate::{Continuation, Decisions, Unfinished};
 
 pub enum Performed {
@@ -49,6 +50,11 @@ pub async fn perform(
         Operation::Restart { members } => {
             Confirmed
                 .drive(Box::pin(Restart::open(environment, members)))
+                .await
+        }
+        Operation::Stop { member } => {
+            Confirmed
+                .drive(Box::pin(Stop::open(environment, member)))
                 .await
         }
         Operation::Replace {

@@ -141,6 +141,7 @@ pub enum Outcome {
     /// The leadership was moved.
     Moved,
     Restarted,
+    Stopped,
     /// A step was refused, and the previous state was restored.
     Refused,
     /// The user asked for a rollback, and the previous state was restored.
@@ -166,6 +167,7 @@ impl std::fmt::Display for Outcome {
             Self::Promoted => "promoted",
             Self::Moved => "moved",
             Self::Restarted => "restarted",
+            Self::Stopped => "stopped",
             Self::Refused => "refused",
             Self::RolledBack => "rolled back",
             Self::ClosedIncomplete => "withdrawn",

@@ -24,8 +24,10 @@ pub fn unfinished_runs(observation: &Observation) -> Vec<UnfinishedRun> {
             || observation.unfinished_recovery() == Some(&run.run)
     };
     let describe = |run: Run| {
-        let is_routine = matches!(run.operation, Kind::Replace | Kind::Promote | Kind::Restart)
-            && run.choices.overridden.is_empty();
+        let is_routine = matches!(
+            run.operation,
+            Kind::Replace | Kind::Promote | Kind::Restart | Kind::Stop
+        ) && run.choices.overridden.is_empty();
         let state = match is_in_use(&directory, &run.run) {
             Ok(true) => RunState::Running,
             _ if is_routine || run.choices.repair.is_some() => RunState::Interrupted,

@@ -21,6 +21,7 @@ use jiff::Timestamp;
 use machine::Machine;
 use machine::container::{cleanup, names as helper_names};
 use model::ProcessState;
+use planner::{Refusal, RefusalId};
 use serde_json::Value;
 
 use super::containers::{MemberContainers, strings};
@@ -249,6 +250,37 @@ impl MemberManager for DockerNode {
             let policy = restart_policy(&saved.definition);
             Ok(ensure_restart_policy(&self.engine, &current, policy).await?)
         }
+    }
+
+    async fn halt(&self) -> Result<(), NodeError> {
+        let template = self.template().await?;
+        let id = template
+            .current_id()
+            .ok_or_else(|| self.unexpected("the container is gone"))?;
+        let (state, all_mounts) = (
+            &template.inspect["State"],
+            mounts::from_inspect(&template.inspect),
+        );
+        let mut data_mounts = mounts::data_mounts(&all_mounts, &template.paths).into_iter();
+        if state["Pid"] != 0 && data_mounts.any(|it| it.kind == "tmpfs") {
+            let sentence = format!(
+                "a stop would delete the tmpfs with the data of {}",
+                self.display_name()
+            );
+            let remedy = "If you do not need that data, end the container with `docker kill`.";
+            return Err(Refusal::new(RefusalId::DataMountPoint, sentence, remedy).into());
+        }
+        if state["Paused"] == true {
+            self.engine
+                .post_json(&format!("/containers/{id}/kill"), &serde_json::json!({}))
+                .await?;
+        }
+        // The engine ignores the restart policy of a container that was stopped on request.
+        self.engine.stop_container(id, /* grace */ None).await?;
+        self.engine
+            .wait_container(id, /* until_removed */ false, STOP_DEADLINE)
+            .await?;
+        Ok(())
     }
 
     async fn restart(&self) -> Result<(), NodeError> {

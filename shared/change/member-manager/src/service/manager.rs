@@ -12,7 +12,7 @@ use base::stop_flag::StopFlag;
 use cluster::access::{file_tail, pod_logs};
 use machine::systemd::GUARD_DROP_IN;
 use model::Distribution;
-use planner::RefusalId;
+use planner::{Refusal, RefusalId};
 use serde_json::json;
 
 use super::drop_ins::{self, NewFile};
@@ -175,6 +175,36 @@ impl MemberManager for ServiceManager {
             self.control.start().await?;
         }
         Ok(())
+    }
+
+    async fn halt(&self) -> Result<(), NodeError> {
+        let (service, control) = (self.load().await?, &self.control);
+        let stop = join(control.stop_command());
+        if service.unit.get("Transient") == "yes"
+            || !service.unit.get("TemporaryFileSystem").is_empty()
+        {
+            let sentence = format!(
+                "a stop could delete the unit or the files of {}",
+                self.description()
+            );
+            let remedy = "It has `Transient=` or `TemporaryFileSystem=`. Save what you need, and stop it yourself.";
+            let refusal = Refusal::new(RefusalId::UnitNotUnderstood, sentence, remedy);
+            return Err(refusal
+                .with_commands([control.manual_command(&stop)])
+                .into());
+        }
+        let pid = match self.etcd_process(&service).await? {
+            Some(etcd) if !self.runs_etcd_in_pod() => etcd.pid,
+            _ => service.unit.get("MainPID").parse().unwrap_or(0),
+        };
+        // systemd would continue a suspended process. One script does both, so that the stop precedes
+        // `Restart=` even if the connection is slow or lost.
+        let script = format!(
+            "(grep -qs '^State:.T' /proc/{pid}/status && kill -KILL {pid}; {stop}) & wait $!"
+        );
+        control.run(&["sh", "-c", &script]).await?;
+        // RKE2's pod outlives the unit.
+        self.stop_pod(&service).await
     }
 
     async fn restart(&self) -> Result<(), NodeError> {

@@ -79,7 +79,7 @@ impl ControlPlane<'_> {
     }
 
     /// Stops a container, and returns whether a runtime confirmed that it is not running.
-    async fn stop(&self, component: &str, grace: Duration) -> bool {
+    pub(super) async fn stop(&self, component: &str, grace: Duration) -> bool {
         let pod = format!("{component}-{}", self.node);
         let mut confirmed = false;
         for socket in cri::SOCKETS {

@@ -147,6 +147,29 @@ impl PodObserver for MachinePodObserver {
         self.control_plane(servers).stop_etcd().await;
     }
 
+    async fn kill(&self, servers: &ApiServers) {
+        // A kubelet that hangs on its API server does not notice the move, and would start etcd again.
+        let control_plane = self.control_plane(servers);
+        control_plane.restart_kubelet().await;
+        // A separate etcd for events can have the same name.
+        let manifest = self.manifest(&names::stopped_manifest_path()).await;
+        let data_dir = manifest.as_ref().and_then(|it| it.config().get("data-dir"));
+        for etcd in running_servers(self.machine.as_ref())
+            .await
+            .unwrap_or_default()
+        {
+            if etcd.config.get("name") == Some(&self.member)
+                && etcd.config.get("data-dir") == data_dir
+            {
+                // This fails if etcd has just exited. The caller verifies that the pod is gone.
+                let kill = format!("kill -KILL {}", etcd.pid);
+                let _ = self.machine.run(&["sh", "-c", &kill]).await;
+            }
+        }
+        // The old kubelet may have created a container in which etcd did not run yet.
+        control_plane.stop("etcd", Duration::ZERO).await;
+    }
+
     async fn restarts_kubelet(&self, servers: &ApiServers) -> bool {
         servers.kubelet_depends_on_member(&self.member).await
     }

@@ -108,19 +108,7 @@ impl MemberManager for StaticPodNode {
     /// process that keeps etcd's database locked. Refuses if the manifest has changed since the plan.
     async fn stop(&self) -> Result<(), NodeError> {
         let (manifests, host_paths) = self.manifests_and_paths().await?;
-        self.invalidate_data_cache();
-        if let Some((file, manifest)) = manifests.active.first() {
-            if let Some(obstacle) = manifests.obstacles.first() {
-                return Err(obstacle.clone().into_refusal().into());
-            }
-            let planned = self.cache.borrow().initial_manifest.clone();
-            if planned.is_some_and(|planned| planned != manifest.text) {
-                return Err(self.manifest_edited_refusal(file));
-            }
-            let from = names::active_manifest_path(file);
-            let to = names::stopped_manifest_path();
-            self.move_manifest(&from, &to).await?;
-        }
+        self.deactivate_manifest(&manifests).await?;
         self.observer.stop(&manifests.api_servers).await;
         self.wait_until_stopped(&host_paths.data).await?;
         data::lock_database(self.runner.as_ref(), &host_paths.data).await
@@ -224,6 +212,13 @@ impl MemberManager for StaticPodNode {
         let to = names::active_manifest_path(&saved.name);
         self.move_manifest(&names::stopped_manifest_path(), &to)
             .await
+    }
+
+    async fn halt(&self) -> Result<(), NodeError> {
+        let (manifests, host_paths) = self.manifests_and_paths().await?;
+        self.deactivate_manifest(&manifests).await?;
+        self.observer.kill(&manifests.api_servers).await;
+        self.wait_until_stopped(&host_paths.data).await
     }
 
     async fn restart(&self) -> Result<(), NodeError> {
@@ -331,6 +326,23 @@ impl MemberManager for StaticPodNode {
 }
 
 impl StaticPodNode {
+    async fn deactivate_manifest(&self, manifests: &Manifests) -> Result<(), NodeError> {
+        self.invalidate_data_cache();
+        if let Some((file, manifest)) = manifests.active.first() {
+            if let Some(obstacle) = manifests.obstacles.first() {
+                return Err(obstacle.clone().into_refusal().into());
+            }
+            let planned = self.cache.borrow().initial_manifest.clone();
+            if planned.is_some_and(|planned| planned != manifest.text) {
+                return Err(self.manifest_edited_refusal(file));
+            }
+            let from = names::active_manifest_path(file);
+            let to = names::stopped_manifest_path();
+            self.move_manifest(&from, &to).await?;
+        }
+        Ok(())
+    }
+
     fn manifest_edited_refusal(&self, file: &str) -> NodeError {
         Self::refused(
             RefusalId::ManifestEdited,

@@ -38,6 +38,9 @@ pub trait PodObserver {
     /// Stops the pod after its manifest was moved out, if that is faster than waiting for the kubelet.
     async fn stop(&self, _: &ApiServers) {}
 
+    /// Kills etcd after its manifest was moved out. After SIGTERM, it could answer its peers for a minute.
+    async fn kill(&self, _: &ApiServers) {}
+
     /// Whether [`stop`](Self::stop) restarts the kubelet and the API server. It does so if the kubelet's API
     /// server needs this member, because the kubelet would then hang before it acts on a changed manifest.
     async fn restarts_kubelet(&self, _: &ApiServers) -> bool {

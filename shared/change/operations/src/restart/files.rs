@@ -15,7 +15,7 @@ use model::{MemberObservation, Observation, Probe, ProcessKind, ProcessObservati
 use crate::nodes::{self, ReachedNode};
 
 /// Adds the target's files and its next settings to `observation`, and returns its position there.
-pub(super) async fn add_node_facts(
+pub(crate) async fn add_node_facts(
     context: &Context,
     observation: &mut Observation,
     target: &Target,

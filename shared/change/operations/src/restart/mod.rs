@@ -9,5 +9,7 @@ mod steps;
 mod wait;
 
 pub(crate) use checks::{Comparison, check_return, check_start};
+pub(crate) use files::add_node_facts;
+pub(crate) use operation::close;
 pub use operation::{Record, Restart};
 pub(crate) use wait::{CrashWatch, wait_for_api_server};

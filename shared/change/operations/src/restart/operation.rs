@@ -10,7 +10,7 @@ use diagnosis::blockers::Candidate;
 use diagnosis::view::{ClusterView, MemberView, Target, labels};
 use engine::journal::{Outcome, Run};
 use engine::{
-    Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary, refuse, target,
+    Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary, refuse,
 };
 use member_manager::view::NodeView;
 use model::Observation;
@@ -195,29 +195,7 @@ impl Restart {
     }
 
     pub(super) async fn open_node(&self, target: &Target) -> Result<ReachedNode, Failure> {
-        let view = self.view();
-        let process = view
-            .member_of(target)
-            .and_then(|it| it.observed.process.clone());
-        let resolved = target::ResolvedTarget {
-            target: target.clone(),
-            process,
-        };
-        let request = nodes::open_request(&self.context, &self.observation, &resolved);
-        if let Some(node) =
-            nodes::try_open(&self.context, &request, /* may_use_pod */ false).await?
-        {
-            return Ok(node);
-        }
-        let sentence = format!(
-            "no Docker container, kubeadm pod or systemd service of {} was reached",
-            target.name
-        );
-        let remedy = "Reach its node with `--ssh USER@ADDRESS` or `--docker-host URL`. If a distribution manages etcd, use its tools.";
-        refuse(
-            Refusal::new(RefusalId::NodeUnreachable, sentence, remedy)
-                .with_commands([view.commands().health_command()]),
-        )
+        nodes::open(&self.context, &self.view(), target).await
     }
 
     pub(super) async fn check_member(
@@ -303,6 +281,17 @@ impl Record {
     }
 }
 
+/// Closes a run that has nothing to undo.
+pub(crate) async fn close(context: &Context) -> (Outcome, String) {
+    // The lock expires by itself if this fails.
+    let _ = context.release_etcd_lock().await;
+    let health = context.options.health_command();
+    let sentence = format!(
+        "the run is closed, and no member was started or stopped. Check the cluster:\n  {health}"
+    );
+    (Outcome::ClosedIncomplete, sentence)
+}
+
 pub(super) fn is_running(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     !matches!(
         view.activity(member),
@@ -314,12 +303,7 @@ fn select(view: &ClusterView<'_>, names: &[String]) -> Result<Record, ShownError
     let mut members = Vec::from_iter(view.listed().map(|(_, it)| it).filter(|_| names.is_empty()));
     let hint = format!("List the members:\n  {}", view.commands().health_command());
     for name in names {
-        let target = target::find(view.observation, name, /* is_node */ false)?.target;
-        let unknown = || {
-            ShownError::usage(format!("\"{name}\" is not a member of this cluster"))
-                .with_hint(&hint)
-        };
-        let member = view.member_of(&target).ok_or_else(unknown)?;
+        let member = nodes::named_member(view, name)?;
         if !members.iter().any(|it| std::ptr::eq(*it, member)) {
             members.push(member);
         }
@@ -424,13 +408,7 @@ impl Operation for Restart {
 
     /// A restart cannot be undone, so this only closes the run.
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
-        // The lock expires by itself if this fails.
-        let _ = self.context.release_etcd_lock().await;
-        let health = self.context.options.health_command();
-        let sentence = format!(
-            "the run is closed, and no member was started or stopped. Check the cluster:\n  {health}"
-        );
-        Ok((Outcome::ClosedIncomplete, sentence))
+        Ok(close(&self.context).await)
     }
 
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {

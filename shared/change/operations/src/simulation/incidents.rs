@@ -76,6 +76,12 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
             world.nodes[2].is_started = false;
             vec![(world, 3)]
         }
+        Kind::Stop => {
+            world.corrupt(1);
+            let mut without_quorum = world.clone();
+            without_quorum.corrupt(2);
+            vec![(world, 3), (without_quorum, 3)]
+        }
         Kind::MoveLeader => vec![(world, 3)],
         Kind::Promote => {
             world.member_list[2].is_learner = true;
@@ -126,6 +132,11 @@ pub async fn start<D: Driver>(
         Kind::Restart => {
             driver
                 .drive(Box::pin(crate::restart::Restart::open(environment, &[])))
+                .await
+        }
+        Kind::Stop => {
+            driver
+                .drive(Box::pin(crate::stop::Stop::open(environment, "n2")))
                 .await
         }
         Kind::Promote => match Repair::open(environment, "n3").await? {

@@ -192,6 +192,11 @@ impl Trial {
                     assert!(has_same_members, "the member list was not restored");
                 }
             }
+            outcome if self.kind == Kind::Stop => {
+                assert!(outcome == Outcome::ClosedIncomplete || !world.nodes[1].is_started);
+                assert_eq!(world.serving_voters(), self.before.serving_voters());
+                assert_eq!(world.lock, None);
+            }
             // Closing a restart starts nothing, and at most one member is down at a time.
             Outcome::ClosedIncomplete if self.kind == Kind::Restart => {
                 assert!(world.serving_voters().len() >= self.voters - 1)

@@ -183,6 +183,10 @@ impl MemberManager for SimulatedNode {
         self.start_with_definition(saved).await
     }
 
+    async fn halt(&self) -> Result<(), NodeError> {
+        self.change(|node| node.is_started = false).await
+    }
+
     async fn restart(&self) -> Result<(), NodeError> {
         self.change::<_, NodeError>(|node| node.is_started = false)
             .await?;
