@@ -1,44 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Copies files into and out of containers as tar archives, as `docker cp` does.
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
+use bollard::errors::Error;
+use bollard::query_parameters::{
+    ContainerArchiveInfoOptions, DownloadFromContainerOptions, UploadToContainerOptionsBuilder,
+};
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
-use http::{HeaderValue, Method, header};
-use http_body_util::{BodyExt as _, Either, StreamBody};
-use hyper::body::Frame;
-use serde_json::Value;
+use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 
-use super::engine::container_path;
+use super::request::collect;
 use super::tar_entries::{self, ArchiveEntry};
 use super::{Engine, EngineError};
 
 impl Engine {
     /// Returns the size in bytes of `path` in a running or stopped container.
     pub async fn file_size(&self, container: &str, path: &str) -> Result<u64, EngineError> {
-        let url = container_path(container, "archive", &[("path", path)]);
-        let response = self.http.headers(Method::HEAD, &url, self.call_timeout);
-        let headers = match response.await {
-            // A HEAD response has no body, so the engine's message is unavailable.
-            Err(EngineError::NotFound { .. }) => {
-                return Err(EngineError::NotFound {
-                    message: format!("there is no \"{path}\" in the container \"{container}\""),
-                });
+        let options = Some(ContainerArchiveInfoOptions { path: path.into() });
+        self.run("stat", container, |docker| async move {
+            match docker.get_container_archive_info(container, options).await {
+                Err(Error::DockerResponseServerError {
+                    status_code: 404, ..
+                }) => {
+                    let message =
+                        format!("there is no \"{path}\" in the container \"{container}\"");
+                    Err(EngineError::NotFound { message }.into())
+                }
+                stat => Ok(stat?.size.try_into().unwrap_or_default()),
             }
-            other => other?,
-        };
-        let invalid_response =
-            |why: &str| EngineError::invalid_response(&format!("HEAD {url}"), why);
-        let header = headers.get("x-docker-container-path-stat").ok_or_else(|| {
-            invalid_response("the header X-Docker-Container-Path-Stat is missing")
-        })?;
-        let json = BASE64_STANDARD
-            .decode(header.as_bytes())
-            .map_err(|error| invalid_response(&error.to_string()))?;
-        let json: Value =
-            serde_json::from_slice(&json).map_err(|error| invalid_response(&error.to_string()))?;
-        Ok(json["size"].as_u64().unwrap_or_default())
+        })
+        .await
     }
 
     /// Streams `path` from a running or stopped container as a tar archive.
@@ -47,14 +37,15 @@ impl Engine {
         container: &str,
         path: &str,
     ) -> Result<impl Stream<Item = Result<Bytes, EngineError>> + use<>, EngineError> {
-        let url = container_path(container, "archive", &[("path", path)]);
-        let http = self.http.clone();
-        let open = http.open("archive", http.request(Method::GET, &url, None)?);
-        let response = http
-            .with_timeout("archive", self.call_timeout, open)
-            .await?;
-        let chunks = response.into_body().into_data_stream();
-        Ok(chunks.map_err(move |error| http.transport_error(&error)))
+        let options = Some(DownloadFromContainerOptions { path: path.into() });
+        let open = self.run("archive", container, |docker| async move {
+            let mut chunks = docker.download_from_container(container, options).boxed();
+            // bollard sends the request only when the first chunk is read.
+            let first = chunks.try_next().await?;
+            Ok(stream::iter(first.map(Ok)).chain(chunks))
+        });
+        let (chunks, engine) = (open.await?, self.clone());
+        Ok(chunks.map_err(move |error| engine.convert_error("archive", error)))
     }
 
     /// Reads a file or directory tree from a running or stopped container into memory. Fails if the
@@ -65,25 +56,14 @@ impl Engine {
         path: &str,
         limit_bytes: u64,
     ) -> Result<Vec<ArchiveEntry>, EngineError> {
-        let work = async {
-            let mut chunks = std::pin::pin!(self.archive_stream(container, path).await?);
-            let mut tar = Vec::new();
-            while let Some(chunk) = chunks.next().await {
-                let chunk = chunk?;
-                if (tar.len() + chunk.len()) as u64 > limit_bytes {
-                    return Err(EngineError::TooLarge {
-                        what: format!("\"{path}\" in the container \"{container}\""),
-                        limit_bytes,
-                    });
-                }
-                tar.extend_from_slice(&chunk);
-            }
-            let what = format!("the archive of \"{path}\"");
-            tar_entries::read(&tar).map_err(|error| EngineError::invalid_response(&what, error))
-        };
-        self.http
-            .with_timeout("archive", self.call_timeout, work)
-            .await
+        let options = Some(DownloadFromContainerOptions { path: path.into() });
+        let file = &format!("\"{path}\" in the container \"{container}\"");
+        let tar = self.run("archive", container, |docker| {
+            let chunks = docker.download_from_container(container, options);
+            collect(chunks, file, limit_bytes)
+        });
+        let what = format!("the archive of \"{path}\"");
+        tar_entries::read(&tar.await?).map_err(|error| EngineError::invalid_response(&what, error))
     }
 
     /// Streams a tar archive into the directory `path`. `timeout` covers the whole upload.
@@ -94,18 +74,13 @@ impl Engine {
         tar: impl Stream<Item = std::io::Result<Bytes>> + Send + 'static,
         timeout: std::time::Duration,
     ) -> Result<(), EngineError> {
-        let url = container_path(container, "archive", &[("path", path)]);
-        let mut request = self.http.request(Method::PUT, &url, None)?;
-        *request.body_mut() = Either::Right(StreamBody::new(tar.map_ok(Frame::data).boxed()));
-        let content_type = HeaderValue::from_static("application/x-tar");
-        request
-            .headers_mut()
-            .insert(header::CONTENT_TYPE, content_type);
-        let upload = self.http.open("archive", request);
-        self.http
-            .with_timeout("archive", timeout, upload)
-            .await
-            .map(drop)
+        let options = Some(UploadToContainerOptionsBuilder::new().path(path).build());
+        let engine = self.clone().with_call_timeout(timeout);
+        let upload = engine.run("archive", container, |docker| async move {
+            let tar = bollard::body_try_stream(tar);
+            docker.upload_to_container(container, options, tar).await
+        });
+        upload.await
     }
 
     /// Unpacks `tar` into the directory `path` of a running or stopped container.
@@ -115,7 +90,7 @@ impl Engine {
         path: &str,
         tar: Bytes,
     ) -> Result<(), EngineError> {
-        let tar = futures_util::stream::iter([Ok(tar)]);
+        let tar = stream::iter([Ok(tar)]);
         self.put_archive_stream(container, path, tar, self.call_timeout)
             .await
     }

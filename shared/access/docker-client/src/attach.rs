@@ -3,46 +3,36 @@
 
 use std::pin::Pin;
 
-use bytes::BytesMut;
-use http::{HeaderValue, Method, header};
-use hyper_util::rt::TokioIo;
+use bollard::query_parameters::AttachContainerOptionsBuilder;
+use futures_util::StreamExt as _;
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
 
-use super::engine::container_path;
-use super::frames::take_frame;
 use super::{Engine, EngineError};
 
 const OUTPUT_BUFFER_BYTES: usize = 256 * 1024;
 
 impl Engine {
     /// Returns a container's combined output and its input. Attach before starting the container, so
-    /// that no output is missed. Dropping both streams closes the connection.
+    /// that no output is missed. Dropping both streams closes the connection. The container must
+    /// not have a terminal.
     pub async fn attach(
         &self,
         container: &str,
     ) -> Result<(DuplexStream, Pin<Box<dyn AsyncWrite + Send>>), EngineError> {
-        let options = ["stream", "stdin", "stdout", "stderr"].map(|name| (name, "true"));
-        let path = container_path(container, "attach", &options);
-        let mut request = self.http.request(Method::POST, &path, None)?;
-        let headers = request.headers_mut();
-        headers.insert(header::CONNECTION, HeaderValue::from_static("Upgrade"));
-        headers.insert(header::UPGRADE, HeaderValue::from_static("tcp"));
-        let upgrade = async {
-            let upgraded = hyper::upgrade::on(self.http.open("attach", request).await?).await;
-            upgraded.map_err(|error| self.http.transport_error(&error))
-        };
-        let connection = self.http.with_timeout("attach", self.call_timeout, upgrade);
-        let (mut frames, input) = tokio::io::split(TokioIo::new(connection.await?));
+        let options = AttachContainerOptionsBuilder::new().stream(true);
+        let options = options.stdin(true).stdout(true).stderr(true).build();
+        let attach = self.run("attach", container, |docker| async move {
+            docker.attach_container(container, Some(options)).await
+        });
+        let attached = attach.await?;
+        let mut frames = attached.output;
         let (output, task_end) = tokio::io::duplex(OUTPUT_BUFFER_BYTES);
         let (mut drop_detector, mut writer) = tokio::io::split(task_end);
         tokio::spawn(async move {
             // Copies the output until either side closes or fails.
             let forward = async {
-                let mut buffer = BytesMut::with_capacity(OUTPUT_BUFFER_BYTES);
-                while frames.read_buf(&mut buffer).await? > 0 {
-                    while let Some((_, bytes)) = take_frame(&mut buffer) {
-                        writer.write_all(&bytes).await?;
-                    }
+                while let Some(Ok(frame)) = frames.next().await {
+                    writer.write_all(&frame.into_bytes()).await?;
                 }
                 std::io::Result::Ok(())
             };
@@ -52,6 +42,6 @@ impl Engine {
                 _ = drop_detector.read_u8() => {}
             }
         });
-        Ok((output, Box::pin(input)))
+        Ok((output, attached.input))
     }
 }

@@ -29,7 +29,8 @@ impl Engine {
         self.list_containers(&filter).await
     }
 
-    /// Lists containers as `docker ps` does, with one JSON object for each.
+    /// Lists containers as `docker ps` does, with one JSON object for each. bollard would reject
+    /// the whole list if one container had a state such as Podman's `initialized`.
     pub async fn list_containers(&self, filter: &ListFilter) -> Result<Vec<Value>, EngineError> {
         let mut filters = serde_json::Map::new();
         for (key, value) in &filter.filters {

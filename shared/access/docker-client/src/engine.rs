@@ -1,16 +1,23 @@
 // SPDX-License-Identifier: Apache-2.0
-//! The [`Engine`] client and its generic JSON calls. Other modules add the specific calls.
+//! The [`Engine`] client and its raw JSON calls. Other modules add the specific calls.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::Method;
+use bollard::{BollardRequest, body_full};
+use bytes::Bytes;
+use futures_util::stream::BoxStream;
+use http::{Method, Request, Response};
+use http_body_util::{Either, Full, StreamBody};
+use hyper::body::{Frame, Incoming};
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::{TokioExecutor, TokioTimer};
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
 use super::api_version::ApiVersion;
 use super::connect::{Connector, TunnelStream};
-use super::http_client::Http;
+use super::request::{BASE_URL, read_body};
 use super::{Endpoint, EngineError};
 
 const DEFAULT_CALL_TIMEOUT: Duration = Duration::from_secs(60);
@@ -18,10 +25,14 @@ const DEFAULT_CALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The default connection timeout, which is the one that the docker CLI uses for ssh.
 const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The body of a [`BollardRequest`], whose type bollard does not export.
+type Body = Either<Full<Bytes>, StreamBody<BoxStream<'static, std::io::Result<Frame<Bytes>>>>>;
+
 /// A client of one Docker engine. It connects on the first call, and clones share connections.
 #[derive(Clone)]
 pub struct Engine {
-    pub(super) http: Http,
+    pub(super) connector: Connector,
+    pub(super) client: Client<Connector, Body>,
     pub(super) call_timeout: Duration,
     version: Arc<OnceCell<ApiVersion>>,
 }
@@ -63,7 +74,11 @@ impl Engine {
 
     fn with_connector(connector: Connector) -> Self {
         Self {
-            http: Http::new(connector),
+            client: Client::builder(TokioExecutor::new())
+                .pool_timer(TokioTimer::new())
+                .pool_idle_timeout(Duration::from_secs(20))
+                .build(connector.clone()),
+            connector,
             call_timeout: DEFAULT_CALL_TIMEOUT,
             version: Arc::default(),
         }
@@ -77,7 +92,7 @@ impl Engine {
 
     /// The engine's address, for messages.
     pub fn host(&self) -> &str {
-        self.http.name()
+        self.connector.name()
     }
 
     /// Makes a JSON call. `path` must start with a slash and be escaped with [`escape_segment`].
@@ -88,10 +103,26 @@ impl Engine {
         path: &str,
         body: Option<&Value>,
     ) -> Result<Reply, EngineError> {
-        let what = format!("{method} {path}");
-        self.http
-            .json(&what, method, path, body, self.call_timeout)
-            .await
+        let what = &format!("{method} {path}");
+        self.run(what, "", |_| async move {
+            let response = self.send(what, request(method, path, body)?).await?;
+            let api_version = header(&response, "api-version").and_then(ApiVersion::parse);
+            let server = header(&response, "server").map(str::to_owned);
+            let bytes = read_body(response, what).await?;
+            let json = match serde_json::from_slice(&bytes) {
+                Ok(json) => json,
+                Err(_) if bytes.is_empty() => Value::Null,
+                // The `Api-Version` header shows that the server is an engine.
+                Err(error) if api_version.is_some() => return Err(error.into()),
+                Err(_) => return Err(self.not_an_engine("the response is not JSON").into()),
+            };
+            Ok(Reply {
+                api_version,
+                server,
+                json,
+            })
+        })
+        .await
     }
 
     pub async fn get_json(&self, path: &str) -> Result<Value, EngineError> {
@@ -102,26 +133,20 @@ impl Engine {
         Ok(self.call(Method::POST, path, Some(body)).await?.json)
     }
 
-    pub async fn post(&self, path: &str) -> Result<Value, EngineError> {
-        Ok(self.call(Method::POST, path, None).await?.json)
-    }
-
-    pub async fn delete(&self, path: &str) -> Result<Value, EngineError> {
-        Ok(self.call(Method::DELETE, path, None).await?.json)
-    }
-
     /// Returns the newest API version that the engine supports. The result is cached.
     pub async fn api_version(&self) -> Result<ApiVersion, EngineError> {
-        self.version
-            .get_or_try_init(async || {
-                let reported = self.http.ping(self.call_timeout).await?;
-                reported.ok_or_else(|| EngineError::NotAnEngine {
-                    host: self.host().to_owned(),
-                    why: "it reports no API version".to_owned(),
-                })
-            })
-            .await
-            .copied()
+        let what = "GET /_ping";
+        // bollard's ping does not return the headers.
+        let ping = |_| async move {
+            let response = self
+                .send(what, request(Method::GET, "/_ping", None)?)
+                .await?;
+            let version = header(&response, "api-version").and_then(ApiVersion::parse);
+            read_body(response, what).await?;
+            Ok(version.ok_or_else(|| self.not_an_engine("it reports no API version"))?)
+        };
+        let version = self.version.get_or_try_init(|| self.run(what, "", ping));
+        version.await.copied()
     }
 
     /// Returns `docker info`, which includes the defaults, root directory and cgroup version.
@@ -149,8 +174,15 @@ pub fn query<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> String 
     }
 }
 
-/// The path of a call on a container, such as `/containers/etcd/stop?t=10`.
-pub(super) fn container_path(container: &str, call: &str, pairs: &[(&str, &str)]) -> String {
-    let query = query(pairs.iter().copied());
-    format!("/containers/{}/{call}{query}", escape_segment(container))
+fn request(method: Method, path: &str, body: Option<&Value>) -> http::Result<BollardRequest> {
+    let body = body.map(Value::to_string).unwrap_or_default();
+    Request::builder()
+        .method(method)
+        .uri(format!("{BASE_URL}{path}"))
+        .header("content-type", "application/json")
+        .body(body_full(body.into()))
+}
+
+fn header<'a>(response: &'a Response<Incoming>, name: &str) -> Option<&'a str> {
+    response.headers().get(name)?.to_str().ok()
 }

@@ -72,6 +72,19 @@ impl EngineError {
         let (what, why) = (what.to_owned(), why.to_string());
         Self::InvalidResponse { what, why }
     }
+
+    /// Describes the failure for the log. The engine's message is omitted, because it can quote a
+    /// container's environment.
+    pub(crate) fn outcome(&self) -> &'static str {
+        match self {
+            Self::NotFound { .. } => "not found",
+            Self::TimedOut { .. } => "timed out",
+            Self::InConflict { .. } | Self::ApiVersion { .. } | Self::Api { .. } => "rejected",
+            Self::NotAnEngine { .. } | Self::InvalidResponse { .. } => "invalid response",
+            Self::TooLarge { .. } => "too large",
+            _ => "connection failed",
+        }
+    }
 }
 
 impl Explain for EngineError {

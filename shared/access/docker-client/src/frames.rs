@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Splits a container's output into the frames in which the engine sends it.
+//! Splits a container's log into the frames in which the engine sends it. bollard's decoder must
+//! know whether the container has a terminal, and fails when the engine reports a damaged log.
 
 use bytes::{Buf as _, BytesMut};
 

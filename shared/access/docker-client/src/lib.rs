@@ -2,8 +2,9 @@
 
 //! A client of the Docker Engine API.
 //!
-//! [`resolve()`] selects an engine as the docker CLI does, and [`Engine`] calls it. Inspect data
-//! stays raw JSON so that no field is lost. That is also why it uses no typed client library.
+//! [`resolve()`] selects an engine as the docker CLI does, and [`Engine`] calls it. bollard makes
+//! the calls, except those that inspect objects or create containers. These use raw JSON, because
+//! bollard's types drop unknown fields and reject unknown values.
 
 mod api_version;
 mod archive;
@@ -14,13 +15,14 @@ mod context;
 mod context_names;
 mod engine;
 mod error;
+mod failure;
 mod frames;
 mod host;
-mod http_client;
 mod lifecycle;
 mod log_lines;
 mod networks_volumes;
 mod pull;
+mod request;
 mod resolve;
 mod tar_entries;
 
@@ -31,7 +33,7 @@ pub use context_names::context_names;
 pub use engine::{Engine, Reply, escape_segment};
 pub use error::EngineError;
 pub use host::DockerHost;
-pub use lifecycle::{CreatedContainer, ExitState};
+pub use lifecycle::CreatedContainer;
 pub use log_lines::{LogLine, LogStream};
 pub use resolve::{Endpoint, EngineOptions, Environment, ResolvedEngine, resolve};
 pub use tar_entries::{ArchiveEntry, EntryKind};

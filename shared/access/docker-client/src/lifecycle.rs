@@ -3,10 +3,15 @@
 
 use std::time::Duration;
 
-use http::Method;
+use bollard::errors::Error;
+use bollard::query_parameters::{
+    RemoveContainerOptionsBuilder, RenameContainerOptions, StopContainerOptions,
+    WaitContainerOptionsBuilder,
+};
+use futures_util::TryStreamExt as _;
 use serde_json::{Value, json};
 
-use super::engine::{container_path, escape_segment, query};
+use super::engine::{escape_segment, query};
 use super::{Engine, EngineError};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -14,13 +19,6 @@ pub struct CreatedContainer {
     pub id: String,
     /// The engine's warnings, for example about a limit that the kernel does not support.
     pub warnings: Vec<String>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ExitState {
-    pub code: i64,
-    /// The engine's error message, or an empty string.
-    pub error: String,
 }
 
 impl Engine {
@@ -59,9 +57,10 @@ impl Engine {
 
     /// Starts a container unless it is already running.
     pub async fn start_container(&self, container: &str) -> Result<(), EngineError> {
-        self.post_action(container, "start", &[], self.call_timeout)
-            .await
-            .map(drop)
+        self.run("start", container, |docker| async move {
+            docker.start_container(container, None).await.map(drop)
+        })
+        .await
     }
 
     /// Sends a running container its stop signal, and kills it after `grace`. The default is the
@@ -74,31 +73,37 @@ impl Engine {
         // The engine responds only after the container has stopped. Its default grace is not known
         // here, so allow an hour.
         let wait = grace.unwrap_or(Duration::from_secs(3600));
-        let timeout = wait + self.call_timeout;
-        let seconds = wait.as_secs().to_string();
-        let option = grace.map(|_| ("t", seconds.as_str()));
-        self.post_action(container, "stop", option.as_slice(), timeout)
-            .await
-            .map(drop)
+        let t = grace.map(|grace| grace.as_secs().try_into().unwrap_or(i32::MAX));
+        let options = Some(StopContainerOptions { t, signal: None });
+        let engine = self.clone().with_call_timeout(wait + self.call_timeout);
+        let stop = engine.run("stop", container, |docker| async move {
+            docker.stop_container(container, options).await.map(drop)
+        });
+        stop.await
     }
 
     /// Stops the container if it runs, and starts it. The engine finishes this even if the client disconnects.
     pub async fn restart_container(&self, container: &str) -> Result<(), EngineError> {
-        self.post_action(container, "restart", &[], Duration::from_secs(3600))
-            .await
-            .map(drop)
+        let engine = self.clone().with_call_timeout(Duration::from_secs(3600));
+        let restart = engine.run("restart", container, |docker| async move {
+            docker.restart_container(container, None).await
+        });
+        restart.await
     }
 
     pub async fn unpause_container(&self, container: &str) -> Result<(), EngineError> {
-        self.post_action(container, "unpause", &[], self.call_timeout)
-            .await
-            .map(drop)
+        self.run("unpause", container, |docker| async move {
+            docker.unpause_container(container).await
+        })
+        .await
     }
 
     pub async fn rename_container(&self, container: &str, name: &str) -> Result<(), EngineError> {
-        self.post_action(container, "rename", &[("name", name)], self.call_timeout)
-            .await
-            .map(drop)
+        let options = RenameContainerOptions { name: name.into() };
+        self.run("rename", container, |docker| async move {
+            docker.rename_container(container, options).await
+        })
+        .await
     }
 
     /// Removes a container, with its anonymous volumes if `volumes` is set. `force` kills it first.
@@ -108,52 +113,39 @@ impl Engine {
         volumes: bool,
         force: bool,
     ) -> Result<(), EngineError> {
-        let container = escape_segment(container);
-        let path = format!("/containers/{container}?v={volumes}&force={force}");
-        self.http
-            .json("remove", Method::DELETE, &path, None, self.call_timeout)
-            .await
-            .map(drop)
+        let options = RemoveContainerOptionsBuilder::new();
+        let options = Some(options.v(volumes).force(force).build());
+        self.run("remove", container, |docker| async move {
+            docker.remove_container(container, options).await
+        })
+        .await
     }
 
-    /// Waits until a container has stopped or, with `until_removed`, has been removed.
+    /// Waits until a container has stopped or, with `until_removed`, has been removed. Returns its
+    /// exit code.
     pub async fn wait_container(
         &self,
         container: &str,
         until_removed: bool,
         timeout: Duration,
-    ) -> Result<ExitState, EngineError> {
+    ) -> Result<i64, EngineError> {
         let condition = if until_removed {
             "removed"
         } else {
             "not-running"
         };
-        let reply = self
-            .post_action(container, "wait", &[("condition", condition)], timeout)
-            .await?;
-        let Some(code) = reply["StatusCode"].as_i64() else {
-            return Err(EngineError::invalid_response(
-                "wait",
-                "it has no StatusCode",
-            ));
-        };
-        let error = reply["Error"]["Message"]
-            .as_str()
-            .unwrap_or_default()
-            .to_owned();
-        Ok(ExitState { code, error })
-    }
-
-    async fn post_action(
-        &self,
-        container: &str,
-        action: &str,
-        options: &[(&str, &str)],
-        timeout: Duration,
-    ) -> Result<Value, EngineError> {
-        let path = container_path(container, action, options);
-        let reply = self.http.json(action, Method::POST, &path, None, timeout);
-        Ok(reply.await?.json)
+        let options = WaitContainerOptionsBuilder::new().condition(condition);
+        let engine = self.clone().with_call_timeout(timeout);
+        let wait = engine.run("wait", container, |docker| async move {
+            let mut exits = docker.wait_container(container, Some(options.build()));
+            match exits.try_next().await {
+                Ok(Some(exit)) => Ok(exit.status_code),
+                Ok(None) => Err(EngineError::invalid_response("wait", "it is empty").into()),
+                Err(Error::DockerContainerWaitError { code, .. }) => Ok(code),
+                Err(error) => Err(error),
+            }
+        });
+        wait.await
     }
 
     /// Sets only the restart policy: `no`, `always`, `unless-stopped` or `on-failure`.
@@ -166,14 +158,19 @@ impl Engine {
         let body = json!({
             "RestartPolicy": { "Name": name, "MaximumRetryCount": maximum_retry_count }
         });
-        let path = format!("/containers/{}/update", escape_segment(container));
-        self.post_json(&path, &body).await.map(drop)
+        self.run("update", container, |docker| async move {
+            let update = serde_json::from_value(body)?;
+            docker.update_container(container, update).await
+        })
+        .await
     }
 
     pub async fn disable_restarts(&self, container: &str) -> Result<(), EngineError> {
         self.set_restart_policy(container, "no", 0).await
     }
 
+    /// Adds a network that the engine cannot take at creation. `endpoint` is part of the create
+    /// request, so it is also sent unchanged.
     pub async fn connect_network(
         &self,
         network: &str,

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Reads a container's log as timestamped lines.
 
-use http::Method;
+use bollard::container::LogOutput;
+use bollard::query_parameters::LogsOptionsBuilder;
+use futures_util::TryStreamExt as _;
 use jiff::Timestamp;
 
-use super::engine::container_path;
 use super::frames::take_frame;
+use super::request::collect;
 use super::{Engine, EngineError};
 
 /// The stream that a line was written to. A container with a terminal has only `Stdout`.
@@ -36,24 +38,23 @@ impl Engine {
         lines: u32,
         since: Option<Timestamp>,
     ) -> Result<Vec<LogLine>, EngineError> {
-        let since = since.map_or(0, Timestamp::as_second);
-        let path = container_path(container, "logs", &[]);
-        let path =
-            format!("{path}?stdout=true&stderr=true&timestamps=true&tail={lines}&since={since}");
-        let work = async {
-            let request = self.http.request(Method::GET, &path, None)?;
-            let body = self.http.open("logs", request).await?.into_body();
-            let what = format!("the log of {container}");
-            let mut frames = self.http.collect(body, &what, LIMIT_BYTES).await?.into();
-            let mut assembler = LineAssembler::default();
-            while let Some((stream, bytes)) = take_frame(&mut frames) {
-                assembler.add(stream, &bytes);
-            }
-            Ok(assembler.lines)
-        };
-        self.http
-            .with_timeout("logs", self.call_timeout, work)
-            .await
+        let since = since.and_then(|time| time.as_second().try_into().ok());
+        let options = LogsOptionsBuilder::new()
+            .stdout(true)
+            .stderr(true)
+            .timestamps(true)
+            .tail(&lines.to_string())
+            .since(since.unwrap_or_default());
+        let what = &format!("the log of {container}");
+        let log = self.run("logs", container, |docker| {
+            let chunks = docker.logs(container, Some(options.build()));
+            collect(chunks.map_ok(LogOutput::into_bytes), what, LIMIT_BYTES)
+        });
+        let (mut frames, mut assembler) = (log.await?, LineAssembler::default());
+        while let Some((stream, bytes)) = take_frame(&mut frames) {
+            assembler.add(stream, &bytes);
+        }
+        Ok(assembler.lines)
     }
 }
 

@@ -30,11 +30,11 @@ pub async fn run_once(
         prepare(&id).await?;
         engine.start_container(&id).await?;
         let until_removed = false;
-        let exit = engine.wait_container(&id, until_removed, timeout).await?;
+        let code = engine.wait_container(&id, until_removed, timeout).await?;
         let lines = engine.logs_tail(&id, MAX_OUTPUT_LINES, None).await?;
         let lines: Vec<String> = lines.into_iter().map(|line| line.text).collect();
         Ok(ContainerOutput {
-            code: exit.code,
+            code,
             text: lines.join("\n"),
         })
     }

@@ -7,11 +7,12 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use super::stream::{Stream, TunnelStream, connect_error};
-use super::{named_pipe, ssh, tcp, tls, unix};
+use super::tls::Tls;
 use crate::{DockerHost, Endpoint, EngineError};
 
 /// Opens byte streams to one engine. Clones share their state, including the ssh session.
@@ -47,11 +48,15 @@ impl Drop for PendingConnection<'_> {
 }
 
 enum Transport {
+    #[cfg(unix)]
     Unix(PathBuf),
+    #[cfg(windows)]
     NamedPipe(PathBuf),
-    Tcp(tcp::Tcp),
-    Tls(tcp::Tcp, tls::Tls),
-    Ssh(ssh::Ssh),
+    Tcp(String, u16, Option<Tls>),
+    #[cfg(unix)]
+    Ssh(super::ssh::Ssh),
+    /// An address that this system cannot use, with the reason.
+    Unsupported(&'static str),
     Tunnel(Tunnel),
 }
 
@@ -59,37 +64,48 @@ enum Transport {
 type Tunnel =
     Box<dyn Fn() -> BoxFuture<'static, std::io::Result<Box<dyn TunnelStream>>> + Send + Sync>;
 
-/// Carries an [`EngineError`] through hyper, which requires a boxable error.
-#[derive(Debug, Clone, thiserror::Error)]
-#[error("{0}")]
-pub(crate) struct TransportError(pub EngineError);
-
 impl Connector {
     /// Validates the endpoint without connecting to it.
     pub(crate) fn new(endpoint: &Endpoint, connect_timeout: Duration) -> Result<Self, EngineError> {
         let name = endpoint.host.to_string();
         let transport = match &endpoint.host {
+            #[cfg(unix)]
             DockerHost::Unix { path } => Transport::Unix(path.clone()),
+            #[cfg(not(unix))]
+            DockerHost::Unix { .. } => {
+                Transport::Unsupported("unix sockets are not supported here; use tcp")
+            }
+            #[cfg(windows)]
             DockerHost::NamedPipe { path } => Transport::NamedPipe(path.clone()),
+            #[cfg(not(windows))]
+            DockerHost::NamedPipe { .. } => {
+                Transport::Unsupported("named pipes are available only on Windows")
+            }
             DockerHost::Tcp { host, port, .. } => match &endpoint.tls {
-                None => Transport::Tcp(tcp::Tcp::new(host, port.unwrap_or(DEFAULT_PORT))),
-                Some(material) => Transport::Tls(
-                    tcp::Tcp::new(host, port.unwrap_or(DEFAULT_TLS_PORT)),
-                    tls::Tls::new(&name, host, material)?,
-                ),
+                None => Transport::Tcp(host.clone(), port.unwrap_or(DEFAULT_PORT), None),
+                Some(material) => {
+                    let tls = Tls::new(&name, host, material)?;
+                    Transport::Tcp(host.clone(), port.unwrap_or(DEFAULT_TLS_PORT), Some(tls))
+                }
             },
+            #[cfg(not(unix))]
+            DockerHost::Ssh { .. } => {
+                Transport::Unsupported("ssh connections require a Unix system; use tcp with TLS")
+            }
+            #[cfg(unix)]
             DockerHost::Ssh {
                 user,
                 host,
                 port,
                 path,
-            } => Transport::Ssh(ssh::Ssh::new(
-                user.as_deref(),
-                host,
-                *port,
-                path.as_deref(),
+            } => Transport::Ssh(super::ssh::Ssh {
+                user: user.clone(),
+                host: host.clone(),
+                port: *port,
+                path: path.clone(),
                 connect_timeout,
-            )),
+                session: None.into(),
+            }),
         };
         Ok(Self::with_transport(name, transport, connect_timeout))
     }
@@ -136,17 +152,37 @@ impl Connector {
     async fn connect(self) -> Result<Stream, EngineError> {
         let _pending = PendingConnection::begin(&self.0.pending);
         let name = self.name();
+        let failed = |error| connect_error(name, &error);
         let work = async {
             match &self.0.transport {
-                Transport::Unix(path) => unix::connect(path, name).await,
-                Transport::NamedPipe(path) => named_pipe::connect(path, name).await,
-                Transport::Tcp(tcp) => tcp.connect(name).await.map(Stream::new),
-                Transport::Tls(tcp, tls) => tls.wrap(tcp.connect(name).await?).await,
+                #[cfg(unix)]
+                Transport::Unix(path) => {
+                    let stream = tokio::net::UnixStream::connect(path).await;
+                    stream.map(Stream::new).map_err(failed)
+                }
+                #[cfg(windows)]
+                Transport::NamedPipe(path) => super::named_pipe::connect(path, name).await,
+                Transport::Tcp(host, port, tls) => {
+                    let connected = TcpStream::connect((host.as_str(), *port)).await;
+                    let stream = connected.map_err(|error| match error.kind() {
+                        // Here `NotFound` means that the host name did not resolve.
+                        std::io::ErrorKind::NotFound => failed(std::io::Error::other(error)),
+                        _ => failed(error),
+                    })?;
+                    // Requests are small and the caller waits for each, so do not buffer them.
+                    let _ = stream.set_nodelay(true);
+                    match tls {
+                        Some(tls) => tls.wrap(stream).await,
+                        None => Ok(Stream::new(stream)),
+                    }
+                }
+                #[cfg(unix)]
                 Transport::Ssh(ssh) => ssh.connect(name).await,
-                Transport::Tunnel(open) => open()
-                    .await
-                    .map(Stream::new)
-                    .map_err(|error| connect_error(name, &error)),
+                Transport::Tunnel(open) => open().await.map(Stream::new).map_err(failed),
+                Transport::Unsupported(why) => Err(EngineError::Unsupported {
+                    host: name.to_owned(),
+                    why,
+                }),
             }
         };
         match timeout(self.0.connect_timeout, work).await {
@@ -162,16 +198,15 @@ impl Connector {
 
 impl tower::Service<http::Uri> for Connector {
     type Response = Stream;
-    type Error = TransportError;
-    type Future = BoxFuture<'static, Result<Stream, TransportError>>;
+    type Error = EngineError;
+    type Future = BoxFuture<'static, Result<Stream, EngineError>>;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), TransportError>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), EngineError>> {
         Poll::Ready(Ok(()))
     }
 
     fn call(&mut self, _: http::Uri) -> Self::Future {
-        let this = self.clone();
-        Box::pin(async move { this.connect().await.map_err(TransportError) })
+        Box::pin(self.clone().connect())
     }
 }
 

@@ -3,287 +3,192 @@
 //! The ssh transport. Like the docker CLI, it runs `docker system dial-stdio` on the remote host.
 //! All connections to an engine share one ssh session.
 
-#[cfg(unix)]
-pub(super) use on_unix::Ssh;
-#[cfg(not(unix))]
-pub(super) use unsupported::Ssh;
+use std::io;
+use std::num::NonZeroUsize;
+use std::sync::Arc;
+use std::time::Duration;
 
-#[cfg(unix)]
-mod on_unix {
-    use std::io;
-    use std::num::NonZeroUsize;
-    use std::pin::Pin;
-    use std::sync::Arc;
-    use std::task::{Context, Poll};
-    use std::time::Duration;
+use openssh::{ControlPersist, KnownHosts, Session, SessionBuilder, Stdio};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::sync::Mutex;
 
-    use openssh::{
-        Child, ChildStdin, ChildStdout, ControlPersist, KnownHosts, Session, SessionBuilder, Stdio,
-    };
-    use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
-    use tokio::sync::Mutex;
+use crate::EngineError;
+use crate::connect::stream::Stream;
 
-    use crate::EngineError;
-    use crate::connect::stream::Stream;
+/// An ssh control master that outlives this process, as after SIGKILL, exits after this time.
+const MASTER_IDLE_SECONDS: usize = 600;
+/// The control master exits after three missed keepalives, so the next call logs in again
+/// instead of waiting for a TCP timeout.
+const ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
-    /// An ssh control master that outlives this process, as after SIGKILL, exits after this time.
-    const MASTER_IDLE_SECONDS: usize = 600;
-    /// The control master exits after three missed keepalives, so the next call logs in again
-    /// instead of waiting for a TCP timeout.
-    const ALIVE_INTERVAL: Duration = Duration::from_secs(10);
+pub(super) struct Ssh {
+    pub user: Option<String>,
+    pub host: String,
+    pub port: Option<u16>,
+    /// The engine's socket on the remote host, if it is not the default one.
+    pub path: Option<String>,
+    pub connect_timeout: Duration,
+    pub session: Mutex<Option<Arc<Session>>>,
+}
 
-    pub(in crate::connect) struct Ssh {
-        user: Option<String>,
-        host: String,
-        port: Option<u16>,
-        /// The engine's socket on the remote host, if it is not the default one.
-        path: Option<String>,
-        connect_timeout: Duration,
-        session: Mutex<Option<Arc<Session>>>,
-    }
-
-    impl Ssh {
-        pub(in crate::connect) fn new(
-            user: Option<&str>,
-            host: &str,
-            port: Option<u16>,
-            path: Option<&str>,
-            connect_timeout: Duration,
-        ) -> Self {
-            Self {
-                user: user.map(str::to_owned),
-                host: host.to_owned(),
-                port,
-                path: path.map(str::to_owned),
-                connect_timeout,
-                session: Mutex::new(None),
-            }
+impl Ssh {
+    /// Starts `dial-stdio` and pings the engine through it. `name` is the host in errors.
+    pub(super) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
+        let session = self.session(name).await?;
+        let mut command = session.arc_command("docker");
+        if let Some(path) = &self.path {
+            command.arg("--host").arg(format!("unix://{path}"));
         }
-
-        /// Starts `dial-stdio` and pings the engine through it. `name` is the host in errors.
-        pub(in crate::connect) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
-            let session = self.session(name).await?;
-            let mut command = session.arc_command("docker");
-            if let Some(path) = &self.path {
-                command.arg("--host").arg(format!("unix://{path}"));
-            }
-            command.args(["system", "dial-stdio"]);
-            command
-                .stdin(Stdio::piped())
-                .stdout(Stdio::piped())
-                .stderr(Stdio::piped());
-            let mut child = command
-                .spawn()
-                .await
-                .map_err(|error| ssh_error(name, &error))?;
-            let (Some(stdin), Some(stdout), Some(stderr)) = (
-                child.stdin().take(),
-                child.stdout().take(),
-                child.stderr().take(),
-            ) else {
-                return Err(EngineError::Ssh {
-                    host: name.to_owned(),
-                    stderr: "cannot open pipes to ssh".to_owned(),
-                });
-            };
-            let stderr_text = tokio::spawn(async move {
-                let mut text = String::new();
-                let mut stderr = stderr.take(MAX_STDERR_BYTES);
-                let _ = stderr.read_to_string(&mut text).await;
-                text
-            });
-            let mut remote = DialStdio {
-                stdin,
-                stdout,
-                _child: child,
-            };
-            let response = ping(&mut remote).await.unwrap_or_default();
-            if response.starts_with(b"HTTP/") && response.ends_with(END_OF_HEADERS) {
-                return Ok(Stream::new(remote));
-            }
-            let message = if response.is_empty() {
-                stderr_text.await.unwrap_or_default()
-            } else {
-                // Such output usually comes from a shell's start-up file.
-                let text = String::from_utf8_lossy(&response);
-                let line = text.lines().next().unwrap_or_default();
-                format!("the remote shell printed unexpected output: {line}")
-            };
-            Err(EngineError::Ssh {
+        command.args(["system", "dial-stdio"]);
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
+        let mut child = command
+            .spawn()
+            .await
+            .map_err(|error| ssh_error(name, &error))?;
+        let (Some(stdin), Some(stdout), Some(stderr)) = (
+            child.stdin().take(),
+            child.stdout().take(),
+            child.stderr().take(),
+        ) else {
+            return Err(EngineError::Ssh {
                 host: name.to_owned(),
-                stderr: one_line(&message),
-            })
+                stderr: "cannot open pipes to ssh".to_owned(),
+            });
+        };
+        let stderr_text = tokio::spawn(async move {
+            let mut text = String::new();
+            let mut stderr = stderr.take(MAX_STDERR_BYTES);
+            let _ = stderr.read_to_string(&mut text).await;
+            text
+        });
+        let mut remote = tokio::io::join(stdout, stdin);
+        let response = ping(&mut remote).await.unwrap_or_default();
+        if response.starts_with(b"HTTP/") && response.ends_with(END_OF_HEADERS) {
+            return Ok(Stream::with_owner(remote, child));
         }
-
-        /// Returns the shared session, and logs in if there is none or it has died.
-        async fn session(&self, name: &str) -> Result<Arc<Session>, EngineError> {
-            let mut slot = self.session.lock().await;
-            if let Some(session) = slot.as_ref()
-                && session.check().await.is_ok()
-            {
-                return Ok(Arc::clone(session));
-            }
-            let mut builder = SessionBuilder::default();
-            // As with the docker CLI, an unknown host key fails until the user has accepted it with ssh.
-            builder
-                .known_hosts_check(KnownHosts::Strict)
-                // ssh takes whole seconds, and zero would disable the timeout.
-                .connect_timeout(self.connect_timeout.max(Duration::from_secs(1)))
-                .server_alive_interval(ALIVE_INTERVAL);
-            if let Some(idle) = NonZeroUsize::new(MASTER_IDLE_SECONDS) {
-                builder.control_persist(ControlPersist::IdleFor(idle));
-            }
-            if let Some(user) = &self.user {
-                builder.user(user.clone());
-            }
-            if let Some(port) = self.port {
-                builder.port(port);
-            }
-            let directory = builder
-                .launch_master(&self.host)
-                .await
-                .map_err(|error| ssh_error(name, &error))?;
-            let session = Arc::new(Session::new_process_mux(directory));
-            *slot = Some(Arc::clone(&session));
-            Ok(session)
-        }
-    }
-
-    fn ssh_error(name: &str, error: &openssh::Error) -> EngineError {
-        use std::error::Error as _;
-        let text = error
-            .source()
-            .map_or_else(|| error.to_string(), ToString::to_string);
-        EngineError::Ssh {
-            host: name.to_owned(),
-            stderr: one_line(&text),
-        }
-    }
-
-    fn one_line(text: &str) -> String {
-        let lines: Vec<&str> = text
-            .lines()
-            .map(str::trim)
-            .filter(|line| !line.is_empty())
-            .collect();
-        if lines.is_empty() {
-            "ssh failed without an error message".to_owned()
+        let message = if response.is_empty() {
+            stderr_text.await.unwrap_or_default()
         } else {
-            lines.join("; ")
-        }
+            // Such output usually comes from a shell's start-up file.
+            let text = String::from_utf8_lossy(&response);
+            let line = text.lines().next().unwrap_or_default();
+            format!("the remote shell printed unexpected output: {line}")
+        };
+        Err(EngineError::Ssh {
+            host: name.to_owned(),
+            stderr: one_line(&message),
+        })
     }
 
-    /// A HEAD response never has a body, so it ends with its headers.
-    const END_OF_HEADERS: &[u8] = b"\r\n\r\n";
-    const MAX_STDERR_BYTES: u64 = 4096;
-    const MAX_HEADER_BYTES: usize = 16 * 1024;
-
-    /// Pings the engine and returns the response. Starting the remote docker CLI takes seconds on a
-    /// busy node, and that time must count towards the connection timeout instead of the first
-    /// call.
-    async fn ping(remote: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<Vec<u8>> {
-        remote
-            .write_all(b"HEAD /_ping HTTP/1.1\r\nHost: docker\r\n\r\n")
-            .await?;
-        remote.flush().await?;
-        let mut response = Vec::new();
-        while !response.ends_with(END_OF_HEADERS) && response.len() < MAX_HEADER_BYTES {
-            if remote.read_buf(&mut response).await? == 0 {
-                break;
-            }
+    /// Returns the shared session, and logs in if there is none or it has died.
+    async fn session(&self, name: &str) -> Result<Arc<Session>, EngineError> {
+        let mut slot = self.session.lock().await;
+        if let Some(session) = slot.as_ref()
+            && session.check().await.is_ok()
+        {
+            return Ok(Arc::clone(session));
         }
-        Ok(response)
-    }
-
-    /// The remote command's stdin and stdout as one stream.
-    struct DialStdio {
-        stdin: ChildStdin,
-        stdout: ChildStdout,
-        _child: Child<Arc<Session>>,
-    }
-
-    impl AsyncRead for DialStdio {
-        fn poll_read(
-            mut self: Pin<&mut Self>,
-            cx: &mut Context<'_>,
-            buf: &mut ReadBuf<'_>,
-        ) -> Poll<io::Result<()>> {
-            Pin::new(&mut self.stdout).poll_read(cx, buf)
+        let mut builder = SessionBuilder::default();
+        // As with the docker CLI, an unknown host key fails until the user has accepted it with ssh.
+        builder
+            .known_hosts_check(KnownHosts::Strict)
+            // ssh takes whole seconds, and zero would disable the timeout.
+            .connect_timeout(self.connect_timeout.max(Duration::from_secs(1)))
+            .server_alive_interval(ALIVE_INTERVAL);
+        if let Some(idle) = NonZeroUsize::new(MASTER_IDLE_SECONDS) {
+            builder.control_persist(ControlPersist::IdleFor(idle));
         }
-    }
-
-    impl AsyncWrite for DialStdio {
-        fn poll_write(
-            mut self: Pin<&mut Self>,
-            cx: &mut Context<'_>,
-            buf: &[u8],
-        ) -> Poll<io::Result<usize>> {
-            Pin::new(&mut self.stdin).poll_write(cx, buf)
+        if let Some(user) = &self.user {
+            builder.user(user.clone());
         }
-
-        fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-            Pin::new(&mut self.stdin).poll_flush(cx)
+        if let Some(port) = self.port {
+            builder.port(port);
         }
-
-        fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-            Pin::new(&mut self.stdin).poll_shutdown(cx)
-        }
-    }
-
-    #[cfg(test)]
-    mod tests {
-        use super::*;
-
-        #[tokio::test]
-        async fn the_ping_leaves_later_responses_unread() {
-            let (mut client, mut server) = tokio::io::duplex(64);
-            let engine = async {
-                let mut request = Vec::new();
-                while !request.ends_with(END_OF_HEADERS) {
-                    server.read_buf(&mut request).await.unwrap();
-                }
-                assert!(request.starts_with(b"HEAD /_ping "));
-                server
-                    .write_all(b"HTTP/1.1 404 Not Found\r\nServer: x\r\n\r\n")
-                    .await
-                    .unwrap();
-                server
-            };
-            let (response, mut server) = tokio::join!(ping(&mut client), engine);
-            assert!(response.unwrap().ends_with(b"Server: x\r\n\r\n"));
-            server.write_all(b"next").await.unwrap();
-            let mut next = [0; 4];
-            client.read_exact(&mut next).await.unwrap();
-            assert_eq!(&next, b"next");
-            drop(server);
-            assert!(ping(&mut client).await.is_err());
-        }
+        let directory = builder
+            .launch_master(&self.host)
+            .await
+            .map_err(|error| ssh_error(name, &error))?;
+        let session = Arc::new(Session::new_process_mux(directory));
+        *slot = Some(Arc::clone(&session));
+        Ok(session)
     }
 }
 
-#[cfg(not(unix))]
-mod unsupported {
-    use crate::EngineError;
-    use crate::connect::stream::Stream;
+fn ssh_error(name: &str, error: &openssh::Error) -> EngineError {
+    use std::error::Error as _;
+    let text = error
+        .source()
+        .map_or_else(|| error.to_string(), ToString::to_string);
+    EngineError::Ssh {
+        host: name.to_owned(),
+        stderr: one_line(&text),
+    }
+}
 
-    pub(in crate::connect) struct Ssh;
+fn one_line(text: &str) -> String {
+    let lines: Vec<&str> = text
+        .lines()
+        .map(str::trim)
+        .filter(|line| !line.is_empty())
+        .collect();
+    if lines.is_empty() {
+        "ssh failed without an error message".to_owned()
+    } else {
+        lines.join("; ")
+    }
+}
 
-    impl Ssh {
-        pub(in crate::connect) fn new(
-            _user: Option<&str>,
-            _host: &str,
-            _port: Option<u16>,
-            _path: Option<&str>,
-            _connect_timeout: std::time::Duration,
-        ) -> Self {
-            Self
+/// A HEAD response never has a body, so it ends with its headers.
+const END_OF_HEADERS: &[u8] = b"\r\n\r\n";
+const MAX_STDERR_BYTES: u64 = 4096;
+const MAX_HEADER_BYTES: usize = 16 * 1024;
+
+/// Pings the engine and returns the response. Starting the remote docker CLI takes seconds on a
+/// busy node, and that time must count towards the connection timeout instead of the first
+/// call.
+async fn ping(remote: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<Vec<u8>> {
+    remote
+        .write_all(b"HEAD /_ping HTTP/1.1\r\nHost: docker\r\n\r\n")
+        .await?;
+    remote.flush().await?;
+    let mut response = Vec::new();
+    while !response.ends_with(END_OF_HEADERS) && response.len() < MAX_HEADER_BYTES {
+        if remote.read_buf(&mut response).await? == 0 {
+            break;
         }
+    }
+    Ok(response)
+}
 
-        pub(in crate::connect) async fn connect(&self, name: &str) -> Result<Stream, EngineError> {
-            Err(EngineError::Unsupported {
-                host: name.to_owned(),
-                why: "ssh connections require a Unix system; use tcp with TLS",
-            })
-        }
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_ping_leaves_later_responses_unread() {
+        let (mut client, mut server) = tokio::io::duplex(64);
+        let engine = async {
+            let mut request = Vec::new();
+            while !request.ends_with(END_OF_HEADERS) {
+                server.read_buf(&mut request).await.unwrap();
+            }
+            assert!(request.starts_with(b"HEAD /_ping "));
+            server
+                .write_all(b"HTTP/1.1 404 Not Found\r\nServer: x\r\n\r\n")
+                .await
+                .unwrap();
+            server
+        };
+        let (response, mut server) = tokio::join!(ping(&mut client), engine);
+        assert!(response.unwrap().ends_with(b"Server: x\r\n\r\n"));
+        server.write_all(b"next").await.unwrap();
+        let mut next = [0; 4];
+        client.read_exact(&mut next).await.unwrap();
+        assert_eq!(&next, b"next");
+        drop(server);
+        assert!(ping(&mut client).await.is_err());
     }
 }

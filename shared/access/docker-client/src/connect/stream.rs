@@ -16,11 +16,25 @@ pub trait TunnelStream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> TunnelStream for T {}
 
 /// Adapts a transport's stream to hyper's I/O traits.
-pub(crate) struct Stream(TokioIo<Box<dyn TunnelStream>>);
+pub(crate) struct Stream {
+    io: TokioIo<Box<dyn TunnelStream>>,
+    _owner: Box<dyn Send>,
+}
 
 impl Stream {
     pub(super) fn new(bytes: impl TunnelStream + 'static) -> Self {
-        Self(TokioIo::new(Box::new(bytes)))
+        Self::with_owner(bytes, ())
+    }
+
+    /// Keeps `owner`, such as the process behind a pipe, until the stream is dropped.
+    pub(super) fn with_owner(
+        bytes: impl TunnelStream + 'static,
+        owner: impl Send + 'static,
+    ) -> Self {
+        Self {
+            io: TokioIo::new(Box::new(bytes)),
+            _owner: Box::new(owner),
+        }
     }
 }
 
@@ -36,7 +50,7 @@ impl hyper::rt::Read for Stream {
         cx: &mut Context<'_>,
         buf: ReadBufCursor<'_>,
     ) -> Poll<std::io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(cx, buf)
+        Pin::new(&mut self.io).poll_read(cx, buf)
     }
 }
 
@@ -46,15 +60,15 @@ impl hyper::rt::Write for Stream {
         cx: &mut Context<'_>,
         buf: &[u8],
     ) -> Poll<std::io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(cx, buf)
+        Pin::new(&mut self.io).poll_write(cx, buf)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(cx)
+        Pin::new(&mut self.io).poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<std::io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(cx)
+        Pin::new(&mut self.io).poll_shutdown(cx)
     }
 }
 
