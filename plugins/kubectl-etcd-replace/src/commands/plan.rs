@@ -37,5 +37,5 @@ pub async fn run(args: &PlanArgs, printer: Printer) -> Result<u8, ShownError> {
         output: args.output,
         replace: args.replace.clone(),
     };
-    member_manager::run(&node, printer).await
+    node::run(&node, printer).await
 }
