@@ -10,6 +10,12 @@ use cli::output::PrinterArgs;
 use containers::inspect::{Changes, parse_name, parse_pair};
 use docker_client::EngineOptions;
 
+pub const HELP: cli::Help = cli::Help {
+    program: crate::names::NAMES.file,
+    flags: "all file output redact set-arg image recreate host dir",
+    tasks: &[("Set up", &["install-plugin", "completion"])],
+};
+
 const EXAMPLES: &str = "\
 Examples:
   # Print the command that created a container
@@ -59,7 +65,9 @@ pub struct Cli {
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Install as the Docker CLI plugin `docker inspectrun`
-    #[command(after_help = "Example:\n  docker-inspect-run install-plugin")]
+    #[command(
+        after_help = "Examples:\n  docker-inspect-run install-plugin\n  docker-inspect-run install-plugin --dir /usr/local/lib/docker/cli-plugins"
+    )]
     InstallPlugin {
         /// Plugin directory [default: cli-plugins in your Docker configuration directory]
         #[arg(long, value_name = "DIR")]

@@ -5,12 +5,11 @@ use std::ffi::OsString;
 use std::process::ExitCode;
 
 use base::error::ShownError;
-use clap::{CommandFactory as _, FromArgMatches as _};
+use clap::CommandFactory as _;
 use cli::completion::requested_words;
-use cli::invocation::rewrite_examples;
 use cli::output::Printer;
 
-use crate::args::{Cli, Command};
+use crate::args::{Cli, Command, HELP};
 use crate::names::{KUBECTL_FILE, NAMES, invoked_name};
 use crate::plugin_call::{PluginCall, metadata, parse_call};
 use crate::{completion, diff, exit, gather, install, print, recreate, remove_old};
@@ -33,20 +32,9 @@ pub fn run(argv: Vec<OsString>) -> ExitCode {
         PluginCall::Complete(words) => return print_reply(&completion::complete(&words)),
         PluginCall::Run(argv) => argv,
     };
-    // Examples use the invoked name, because krew installs no `docker-inspect-run` command.
-    let with_invoked_names = |text: &str| text.replace(NAMES.file, &name);
-    let parsed = rewrite_examples(Cli::command(), &with_invoked_names)
-        .bin_name(&name)
-        .try_get_matches_from(argv)
-        .and_then(|matches| Cli::from_arg_matches(&matches));
-    let cli = match parsed {
+    let cli: Cli = match cli::parse(argv, &name, &HELP) {
         Ok(cli) => cli,
-        Err(error) => {
-            // clap also returns help and version as errors. Only invalid usage goes to stderr.
-            let code = if error.use_stderr() { 2 } else { 0 };
-            cli::output::print_parse_error(&error);
-            return ExitCode::from(code);
-        }
+        Err(code) => return ExitCode::from(code),
     };
     let printer = Printer::new(cli.output.quiet, cli.printer.plain);
     let result = runtime().and_then(|runtime| runtime.block_on(dispatch(&cli, printer)));

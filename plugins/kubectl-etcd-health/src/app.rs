@@ -4,9 +4,8 @@
 
 use std::ffi::OsString;
 
-use clap::error::ErrorKind;
-use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser};
-use cli::invocation::{PLUGINS, ProgramNames, examples_with_invoked_names, with_invoked_names};
+use clap::{Command, CommandFactory as _, Parser};
+use cli::invocation::{PLUGINS, ProgramNames};
 use cli::output::{Printer, PrinterArgs};
 
 use crate::commands::{self, Command as Subcommand};
@@ -38,13 +37,21 @@ struct App {
 /// The names under which this plugin can be invoked.
 pub const NAMES: ProgramNames = PLUGINS[0];
 
-/// The text of `-h`. The generated help lists every access flag, which takes several screens.
-const SHORT_HELP: &str = include_str!("short_help.txt");
+const HELP: cli::Help = cli::Help {
+    program: NAMES.plugin,
+    flags: "context all-contexts ssh endpoints output watch wal-dir list",
+    tasks: &[
+        ("Look closer", &["top", "explain"]),
+        ("Check saved files", &["logs", "db"]),
+    ],
+};
 
 const EXAMPLES: &str = "\
 Examples:
   # Check the cluster of the current context
   kubectl etcd-health
+  # Check from the nodes, which needs no API server
+  kubectl etcd-health --ssh ubuntu@10.0.0.1
   # Check every cluster in the kubeconfig
   kubectl etcd-health --all-contexts
   # Check etcd in Docker (RKE1, kubespray) through each node's Docker engine
@@ -54,8 +61,7 @@ Examples:
   # Diagnose a log
   docker logs etcd 2>&1 | kubectl etcd-health logs -
 
-Exit codes:
-  0 healthy, 1 unknown, 2 usage error, 3 warning, 4 degraded, 5 quorum lost
+Exit codes: 0 healthy, 1 unknown, 2 usage, 3 warning, 4 degraded, 5 quorum lost
   (logs, db: 0 no problems, 1 unreadable, 2 usage error, 3 warning, 4 damaged)";
 
 /// Returns the definition of the command line, under the name that kubectl uses for the plugin.
@@ -73,22 +79,9 @@ pub fn run() -> u8 {
         return exit::HEALTHY;
     }
     let name = NAMES.record_invoked_name(argv.first().map(OsString::as_os_str));
-    let mut command = examples_with_invoked_names(App::command()).bin_name(name);
-    if argv.iter().any(|word| word == "-h") {
-        command = command.override_help(with_invoked_names(SHORT_HELP).into_owned());
-    }
-    let parsed = command
-        .try_get_matches()
-        .and_then(|m| App::from_arg_matches(&m));
-    let app = match parsed {
+    let app: App = match cli::parse(argv, name, &HELP) {
         Ok(app) => app,
-        Err(error) => {
-            cli::output::print_parse_error(&error);
-            return match error.kind() {
-                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => exit::HEALTHY,
-                _ => exit::USAGE,
-            };
-        }
+        Err(code) => return code,
     };
     let printer = app.printer.printer();
     match commands::run(app.command, &app.check, NAMES.file, printer) {
@@ -107,18 +100,5 @@ mod tests {
     #[test]
     fn the_command_tree_is_sound() {
         App::command().debug_assert();
-    }
-
-    #[test]
-    fn the_short_help_fits_one_screen_and_its_examples_parse() {
-        assert!(SHORT_HELP.lines().count() < 24);
-        assert!(SHORT_HELP.lines().all(|line| line.len() <= 80));
-        for row in SHORT_HELP.lines().filter_map(|it| it.strip_prefix("  ")) {
-            let (example, _description) = row.split_once("  ").unwrap();
-            let example = example.replace("URL", "http://10.0.0.1:2379");
-            let words = example.trim_start_matches(NAMES.plugin).split_whitespace();
-            let parsed = App::try_parse_from([NAMES.file].into_iter().chain(words));
-            assert!(parsed.is_ok(), "{example}");
-        }
     }
 }

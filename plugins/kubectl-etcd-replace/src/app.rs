@@ -3,15 +3,14 @@
 
 use std::ffi::OsString;
 
-use clap::error::ErrorKind;
-use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser};
-use cli::invocation::{PLUGINS, ProgramNames, examples_with_invoked_names};
+use clap::{Command, CommandFactory as _, Parser};
+use cli::invocation::{PLUGINS, ProgramNames};
 use cli::output::{Printer, PrinterArgs};
 
 use crate::commands::{self, Command as Subcommand};
 use crate::{completion, exit};
 
-/// Repair an etcd cluster without risking data or quorum
+/// Repair an etcd cluster, with safety checks before each change
 ///
 /// Each command that changes the cluster shows a plan and asks for confirmation. It saves a verified
 /// snapshot first unless the plan says otherwise, keeps the old data, and can be resumed at any step.
@@ -33,19 +32,37 @@ struct App {
 
 pub const NAMES: ProgramNames = PLUGINS[1];
 
+const HELP: cli::Help = cli::Help {
+    program: NAMES.plugin,
+    flags: "quota source snapshot salvage destroyed confirm pull lost-quorum keep ssh context docker-host dry-run yes output",
+    tasks: &[
+        (
+            "Repair",
+            &["repair", "node", "restart", "remove", "recover", "salvage"],
+        ),
+        (
+            "Maintain and practice",
+            &["defrag", "move-leader", "snapshot", "rehearse"],
+        ),
+        (
+            "Follow up on a run",
+            &["status", "resume", "rollback", "history", "cleanup"],
+        ),
+    ],
+};
+
 const EXAMPLES: &str = "\
 Examples:
   # Show what is wrong, ask for confirmation, and repair it
   kubectl etcd-replace repair --ssh ubuntu@10.0.0.1
-
-  # Show the plan for one member, with the equivalent manual commands
-  kubectl etcd-replace plan node-1 --ssh 'ubuntu@{address}'
-  # Replace the member
+  # Replace one member
   kubectl etcd-replace node node-1 --ssh 'ubuntu@{address}'
+  # Only show that plan, with the equivalent manual commands
+  kubectl etcd-replace node node-1 --ssh 'ubuntu@{address}' --dry-run
   # Resume an interrupted run
   kubectl etcd-replace resume
   # Practice on a disposable cluster
-  kubectl etcd-replace rehearse
+  kubectl etcd-replace rehearse --pull
 
 Exit codes:
   0 done and verified, 1 failed (resumable), 2 usage, 3 refused, 4 planned only, 5 stopped by Ctrl-C";
@@ -64,19 +81,9 @@ pub fn run() -> u8 {
         return exit::DONE;
     }
     let name = NAMES.record_invoked_name(argv.first().map(OsString::as_os_str));
-    let parsed = examples_with_invoked_names(App::command())
-        .bin_name(name)
-        .try_get_matches()
-        .and_then(|matches| App::from_arg_matches(&matches));
-    let app = match parsed {
+    let app: App = match cli::parse(argv, name, &HELP) {
         Ok(app) => app,
-        Err(error) => {
-            cli::output::print_parse_error(&error);
-            return match error.kind() {
-                ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => exit::DONE,
-                _ => exit::USAGE,
-            };
-        }
+        Err(code) => return code,
     };
     let printer = app.printer.printer();
     match commands::run(app.command, printer) {

@@ -23,7 +23,7 @@ fn help(id: RefusalId) -> Option<&'static str> {
     Some(match id {
         TargetHealthy => "Replace a member that answers and is not known to be broken",
         ProcessPaused => "Replace a member whose process is only paused",
-        MoreDataThanHere => "Set the target's data aside although it serves a cluster of its own with newer data",
+        MoreDataThanHere => "Set the member's data aside although it may hold writes that the cluster lacks, whether it runs or not",
         WouldFail => "Continue although the member fails for a reason that new data does not fix",
         ImageVersionUnknown => "Continue although the image's etcd version could not be read",
         HashUnknown => "Continue although the survivors' data could not be compared",

@@ -11,7 +11,7 @@ use cluster::access::{Settings, TopologyCache, open};
 use cluster::observe::{ObserveOptions, SampleCache, observe};
 use cluster::postmortem::{PostmortemOptions, add_evidence};
 use diagnosis::report::{Assessment, Verdict};
-use diagnosis::rules::{assess, recheck};
+use diagnosis::rules::recheck;
 use health_report::ReportOptions;
 use kubernetes::helper_pod::remove_all;
 use tokio::sync::Notify;
@@ -83,7 +83,7 @@ pub async fn assess_cluster(
         let _ = cache.save(&observation, &cache_keys);
     }
     observation.unfinished_runs = engine::journal::unfinished_runs(&observation);
-    let mut assessment = assess(observation);
+    let mut assessment = cluster::assess(observation);
     // This reads whole files of crashed members, which is too slow for each round of `--watch`.
     if is_thorough {
         let options = PostmortemOptions {

@@ -13,13 +13,15 @@ use crate::show::{self, Format};
 
 const EXAMPLES: &str = "\
 Examples:
-  # List the runs started on this machine, their results and what they set aside
+  # List the runs started on this machine and their results
+  kubectl etcd-replace history
+  # Also show what they set aside
   kubectl etcd-replace history -o yaml
 
 The history covers all clusters. The access flags are accepted but have no effect.";
 
 #[derive(Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, mut_args(|arg| if arg.get_id() == "output" { arg } else { arg.hide(true) }))]
 pub struct HistoryArgs {
     /// Output format
     #[arg(long, short = 'o', value_enum, default_value_t, value_name = "FORMAT")]

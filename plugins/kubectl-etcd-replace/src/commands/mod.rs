@@ -29,23 +29,26 @@ use crate::{NAMES, exit};
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Run the plan of `kubectl etcd-health`, up to the first step that needs you
+    /// Run the health check's plan, up to a step that needs you
+    ///
+    /// It starts stopped members, stops those whose data endangers the others, replaces damaged ones,
+    /// finishes joins, recovers a lost quorum and clears a NOSPACE alarm.
     Repair(repair::RepairArgs),
     /// Replace the member of a node
     Node(node::NodeArgs),
-    /// Show the plan with its equivalent manual commands (the same as `node NAME --dry-run`)
+    /// Show the plan of a replacement, like `node NAME --dry-run`
     Plan(plan::PlanArgs),
     /// Start a stopped member, or restart members one at a time
     Restart(restart::RestartArgs),
     /// Restore a cluster that has lost its quorum
     Recover(recover::RecoverArgs),
-    /// Rebuild a snapshot from damaged data directories, without a cluster
+    /// Rebuild a snapshot from damaged data directories, offline
     Salvage(salvage::SalvageArgs),
-    /// Remove a member whose machine is gone, whose join failed, or that is no longer needed
+    /// Remove a member that is gone, failed to join or is not needed
     Remove(remove::RemoveArgs),
     /// Reclaim free space in the databases, and clear a NOSPACE alarm
     Defrag(defrag::DefragArgs),
-    /// Move the leadership to another member, for example away from a slow disk
+    /// Move the leadership, for example away from a slow disk
     MoveLeader(move_leader::MoveLeaderArgs),
     /// Save a verified snapshot
     Snapshot(snapshot::SnapshotArgs),

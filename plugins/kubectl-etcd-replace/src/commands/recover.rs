@@ -18,7 +18,7 @@ Examples:
   # Read every member's files and show the plan, without changing anything
   kubectl etcd-replace recover --dry-run --ssh ubuntu@10.0.0.1
   # Recover after two of three machines were destroyed
-  kubectl etcd-replace recover --ssh ubuntu@10.0.0.1 --destroyed cp2 --destroyed cp3
+  kubectl etcd-replace recover --ssh ubuntu@cp1 --destroyed cp2 --destroyed cp3
   # Rebuild a corrupt database when there is no healthy member and no backup
   kubectl etcd-replace recover --salvage --ssh ubuntu@10.0.0.1
   # Restore a backup

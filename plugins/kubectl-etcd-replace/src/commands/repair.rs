@@ -13,9 +13,12 @@ Examples:
   # Show the plan, ask for confirmation, and run it
   kubectl etcd-replace repair --ssh ubuntu@10.0.0.1
 
-  # Without a prompt. This never accepts data loss, declares a machine gone,
-  # chooses between histories or raises a quota
-  kubectl etcd-replace repair --yes -o json --ssh ubuntu@10.0.0.1";
+  # Run it without a prompt
+  kubectl etcd-replace repair --yes -o json --ssh ubuntu@10.0.0.1
+
+--yes does not accept a detected loss of writes, declare a machine gone, choose
+whose data to keep or raise a quota. It does replace a member whose data could
+not be compared. That data stays on the node until `cleanup`.";
 
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]

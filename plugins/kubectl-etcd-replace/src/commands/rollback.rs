@@ -12,7 +12,9 @@ use crate::args::RunArgs;
 const EXAMPLES: &str = "\
 Examples:
   # Restore the old member or, if it was already removed, remove the new one
-  kubectl etcd-replace rollback";
+  kubectl etcd-replace rollback
+  # Roll back a replacement that was started on another machine
+  kubectl etcd-replace rollback node-1 --ssh ubuntu@10.0.0.1";
 
 #[derive(Args)]
 #[command(after_help = EXAMPLES, defer(crate::args::accept_legacy_flags))]

@@ -19,7 +19,9 @@ use crate::show::{self, Format};
 const EXAMPLES: &str = "\
 Examples:
   # List unfinished runs and show who holds the lock in etcd
-  kubectl etcd-replace status --ssh 'ubuntu@{address}'";
+  kubectl etcd-replace status --ssh 'ubuntu@{address}'
+  # Print the same as JSON
+  kubectl etcd-replace status --context prod -o json";
 
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]

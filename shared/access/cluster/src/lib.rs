@@ -3,7 +3,10 @@
 //! Finds, reaches and observes the members of an etcd cluster.
 
 pub mod access;
+mod assess;
 pub mod completion;
 pub mod observe;
 pub mod postmortem;
 pub mod top;
+
+pub use assess::assess;

@@ -310,9 +310,7 @@ impl EtcdClient {
             let response = opened.into_inner().message().await.map_err(failed)?;
             Ok(response.map_or(0, |lease| lease.ttl_seconds))
         };
-        timeout(self.call_timeout, work)
-            .await
-            .unwrap_or_else(|_| Err(self.timeout_error(call)))
+        self.send(call, work).await
     }
 
     pub async fn lease_revoke(&self, id: i64) -> Result<(), EtcdError> {
@@ -346,9 +344,7 @@ impl EtcdClient {
                 .await
                 .map_err(|status| self.status_error(call, &status))
         };
-        let response = timeout(self.call_timeout, work)
-            .await
-            .map_err(|_| self.timeout_error(call))??;
+        let response = self.send(call, work).await?;
         Ok(response
             .into_inner()
             .map_err(move |status| client.status_error(call, &status))
@@ -372,9 +368,19 @@ impl EtcdClient {
                 stream: response.into_inner(),
             })
         };
-        timeout(self.call_timeout, work)
-            .await
-            .unwrap_or_else(|_| Err(self.timeout_error(call)))
+        self.send(call, work).await
+    }
+
+    /// Runs and logs a call, within the call timeout.
+    fn send<T>(
+        &self,
+        call: &str,
+        work: impl Future<Output = Result<T, EtcdError>>,
+    ) -> impl Future<Output = Result<T, EtcdError>> {
+        base::log::timed(format!("etcd {}: {call}", self.endpoint()), async move {
+            let result = timeout(self.call_timeout, work).await;
+            result.map_err(|_| self.timeout_error(call))?
+        })
     }
 
     /// Converts the status of a failed call, preferring the connection's own error.
@@ -424,9 +430,7 @@ impl EtcdClient {
                 .map(tonic::Response::into_inner)
                 .map_err(|status| self.status_error(call, &status))
         };
-        timeout(self.call_timeout, work)
-            .await
-            .unwrap_or_else(|_| Err(self.timeout_error(call)))
+        self.send(call, work).await
     }
 }
 

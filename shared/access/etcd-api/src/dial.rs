@@ -143,6 +143,7 @@ impl Dialer {
                 .map_err(|error| EtcdError::from_stream(&name, "the TLS handshake", &error))?;
             Ok(Box::new(stream) as Box<dyn Stream>)
         };
+        let open = base::log::timed(format!("connect to {name}"), open);
         let (mut open, began) = (std::pin::pin!(open), tokio::time::Instant::now());
         let mut result = timeout(self.dial_timeout(), &mut open).await;
         // Another member's connection may have shown meanwhile that the link is slow.

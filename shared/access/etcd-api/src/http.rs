@@ -66,7 +66,8 @@ impl HttpConnection {
     /// Sends a GET request. The connection cannot be reused after an error.
     pub async fn get(&mut self, path: &str, call_timeout: Duration) -> Result<HttpPage, EtcdError> {
         let call = format!("GET {path}");
-        timeout(call_timeout, self.send(path, &call))
+        let what = format!("etcd {}: {call}", self.endpoint);
+        timeout(call_timeout, base::log::timed(what, self.send(path, &call)))
             .await
             .map_err(|_| EtcdError::NoAnswer {
                 endpoint: self.endpoint.to_string(),

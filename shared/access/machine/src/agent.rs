@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use base::log::Timer;
 use node_helper::frames::{self, CHANNELS, INPUT_WINDOW, MAX_PAYLOAD};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, DuplexStream};
 use tokio::sync::{AcquireError, Semaphore, mpsc};
@@ -88,7 +89,7 @@ impl Agent {
     }
 
     /// Starts the node helper with encoded arguments. Returns `None` if the connection is lost.
-    pub async fn start(&self, arguments: &[u8]) -> Option<RemoteProcess> {
+    pub async fn start(&self, arguments: &[u8], timer: Timer) -> Option<RemoteProcess> {
         let (frame_sender, frame_receiver) = mpsc::unbounded_channel();
         let input_window = Arc::new(Semaphore::new(INPUT_WINDOW));
         let channel = Channel {
@@ -111,6 +112,11 @@ impl Agent {
                 _ = relay.forward_input(&mut stdin) => None,
                 code = relay.forward_output(frame_receiver, &mut stdout, &stderr_sender) => code,
             };
+            match exit_code {
+                Some(frames::KILLED) => timer.end("closed"),
+                Some(code) => timer.end(format_args!("exit code {code}")),
+                None => timer.end("the connection was lost"),
+            }
             channels.lock_open().remove(&relay.channel_id);
             channels.free_slots.add_permits(1);
             exit_code

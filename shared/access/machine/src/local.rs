@@ -10,6 +10,7 @@ use std::path::PathBuf;
 use std::process::Stdio;
 
 use async_trait::async_trait;
+use base::log;
 use etcd_api::Stream;
 use node_helper::HelperSource;
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -130,7 +131,11 @@ impl Machine for LocalMachine {
 
     async fn run(&self, command: &[&str]) -> io::Result<CommandOutput> {
         let mut env = Command::new("/usr/bin/env");
-        output(env.arg("LC_ALL=C").args(command).stdin(Stdio::null())).await
+        output(
+            env.arg("LC_ALL=C").args(command).stdin(Stdio::null()),
+            command,
+        )
+        .await
     }
 
     async fn connect(&self, socket: Socket<'_>) -> io::Result<Box<dyn Stream>> {
@@ -148,7 +153,8 @@ impl Machine for LocalMachine {
         let mut stdin = File::from(memfd_create("input", MemfdFlags::CLOEXEC)?);
         stdin.write_all(input)?;
         stdin.rewind()?;
-        output(self.helper_command(arguments).await?.stdin(stdin)).await
+        let mut command = self.helper_command(arguments).await?;
+        output(command.stdin(stdin), arguments).await
     }
 
     async fn detach_helper(&self, arguments: &[&str]) -> io::Result<String> {
@@ -158,14 +164,17 @@ impl Machine for LocalMachine {
         command.stdin(Stdio::null()).stderr(Stdio::null());
         let mut line = String::new();
         if let Some(stdout) = command.stdout(Stdio::piped()).spawn()?.stdout {
-            BufReader::new(stdout).read_line(&mut line).await?;
+            let what = log::command(self.name(), arguments);
+            log::timed(what, BufReader::new(stdout).read_line(&mut line)).await?;
         }
         Ok(line)
     }
 }
 
-async fn output(command: &mut Command) -> io::Result<CommandOutput> {
+async fn output(command: &mut Command, words: &[&str]) -> io::Result<CommandOutput> {
+    let timer = log::Timer::start(log::command("this machine", words));
     let output = command.kill_on_drop(true).output().await?;
+    timer.end(output.status);
     Ok(CommandOutput {
         code: output.status.code(),
         stdout: output.stdout,

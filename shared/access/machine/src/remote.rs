@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use base::log;
 use etcd_api::Stream;
 use node_helper::{Outcome, frames};
 use tokio::io::{
@@ -103,7 +104,12 @@ impl RemoteMachine {
     pub(super) async fn start(&self, arguments: &[&str]) -> io::Result<RemoteProcess> {
         let encoded =
             node_helper::encode_arguments(arguments).ok_or(ErrorKind::ArgumentListTooLong)?;
-        let process = self.agent.start(&encoded).await;
+        // These wrappers are the same for every command.
+        let (["buffer", _, "--", "exec", _, "-i", PATH, _, command @ ..]
+        | ["buffer", _, "--", command @ ..]
+        | command) = arguments;
+        let timer = log::Timer::start(log::command(&self.name, command));
+        let process = self.agent.start(&encoded, timer).await;
         process.ok_or_else(|| self.connection_lost_error())
     }
 

@@ -67,6 +67,7 @@ impl Plan {
             // After one irreversible step, no later step counts as reversible.
             is_reversible &= step.is_reversible();
             let is_done = step.is_done(operation);
+            base::log::event(format_args!("plan: step {}, done: {is_done}", step.id()));
             let StepText { effect, commands } = match is_done {
                 true => StepText::default(),
                 false => step.describe(operation),
@@ -81,6 +82,12 @@ impl Plan {
             }
         });
         let mut summary = operation.summary();
+        for Refusal { id, overridden, .. } in &summary.refusals {
+            base::log::event(format!(
+                "refusal: {}, overridden: {overridden}",
+                id.as_str()
+            ));
+        }
         // Without the permission to read from etcd, all other refusals are only consequences.
         let is_permission_denied = |refusal: &Refusal| refusal.id == RefusalId::NotPermitted;
         if summary.refusals.iter().any(is_permission_denied) {

@@ -117,7 +117,14 @@ async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result
     let context = operation.context();
     let stops_cluster = context.run().operation.stops_cluster();
     context.may_have_changed.set(stops_cluster);
+    let name = member.as_ref().map(|name| format!(" on {name}"));
+    let timer = base::log::Timer::start(format!("step {id}{}", name.unwrap_or_default()));
     let result = step.run(operation).await;
+    timer.end(match &result {
+        Ok(()) => "done",
+        Err(Failure::Refused(_)) => "refused",
+        Err(_) => "failed",
+    });
     let context = operation.context();
     let done_line = context.progress.end();
     result?;

@@ -4,6 +4,7 @@
 
 pub mod error;
 pub mod human;
+pub mod log;
 mod powershell;
 pub mod retry;
 pub mod shell;

@@ -12,8 +12,6 @@ use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
-use clap::Command;
-
 #[derive(Clone, Copy, Debug)]
 pub struct ProgramNames {
     /// The kubectl command, such as `kubectl etcd-health`.
@@ -75,21 +73,6 @@ pub fn with_invoked_names(text: &str) -> Cow<'_, str> {
     } else {
         Cow::Borrowed(text)
     }
-}
-
-/// Applies [`with_invoked_names`] to the examples in every command's help.
-pub fn examples_with_invoked_names(command: Command) -> Command {
-    rewrite_examples(command, &|text| with_invoked_names(text).into_owned())
-}
-
-/// Rewrites the examples in every command's help.
-pub fn rewrite_examples(command: Command, rewrite: &dyn Fn(&str) -> String) -> Command {
-    let examples = command.get_after_help().map(ToString::to_string);
-    let command = match examples {
-        Some(text) => command.after_help(rewrite(&text)),
-        None => command,
-    };
-    command.mut_subcommands(|subcommand| rewrite_examples(subcommand, rewrite))
 }
 
 /// Replaces each plugin's kubectl command with its binary name.

@@ -4,11 +4,16 @@
 #[cfg(target_env = "musl")]
 mod allocator;
 pub mod completion;
+mod help;
 pub mod invocation;
 mod main_thread;
 pub mod output;
 mod panics;
+mod parse;
 pub mod system;
+mod verbose;
 
+pub use help::Help;
 pub use main_thread::{STACK_BYTES, run_main};
 pub use panics::report_panics;
+pub use parse::parse;

@@ -6,9 +6,14 @@ use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
+use base::log;
+use futures_util::future::BoxFuture;
+use kube::client::{Body, ClientBuilder};
 use kube::{Client, Config};
+use tower::Service;
 
 use super::error::PLUGIN;
 use super::kubeconfig::ResolvedContext;
@@ -105,7 +110,12 @@ impl KubeLogin {
     }
 
     /// Creates the clients. Any credential plugin runs with a timeout and does not block other tasks.
-    pub async fn log_in(mut self) -> Result<KubeTarget, KubeError> {
+    pub async fn log_in(self) -> Result<KubeTarget, KubeError> {
+        let what = format!("load the credentials for {}", self.server);
+        log::timed(what, self.load_credentials()).await
+    }
+
+    async fn load_credentials(mut self) -> Result<KubeTarget, KubeError> {
         let server = self.server.clone();
         let no_credentials = |why| KubeError::NoCredentials {
             server: server.clone(),
@@ -169,7 +179,8 @@ impl KubeLogin {
         let mut config = self.config;
         config.default_retry = false;
         let client = |config: Config| {
-            Client::try_from(config)
+            ClientBuilder::try_from(config)
+                .map(|builder| builder.with_layer(&tower::layer::layer_fn(Logged)).build())
                 .map_err(|error| KubeError::from_request(&server, "a client", &error))
         };
         Ok(KubeTarget {
@@ -179,6 +190,37 @@ impl KubeLogin {
             has_run_helper: Arc::default(),
             context: self.context,
             server: server.clone(),
+        })
+    }
+}
+
+/// Logs each request. It omits the query, which has the arguments of an exec, and kube's error, which can
+/// quote the output of a credential plugin.
+struct Logged<S>(S);
+
+impl<S, B> Service<http::Request<Body>> for Logged<S>
+where
+    S: Service<http::Request<Body>, Response = http::Response<B>, Future: Send + 'static>,
+{
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = BoxFuture<'static, Result<S::Response, S::Error>>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.0.poll_ready(context)
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let (method, path) = (request.method(), request.uri().path());
+        let timer = log::Timer::start(format!("Kubernetes API: {method} {path}"));
+        let response = self.0.call(request);
+        Box::pin(async move {
+            let result = response.await;
+            match &result {
+                Ok(response) => timer.end(response.status()),
+                Err(_) => timer.end("failed"),
+            }
+            result
         })
     }
 }

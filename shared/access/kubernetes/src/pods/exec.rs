@@ -48,10 +48,12 @@ impl ContainerRef<'_> {
     async fn with_timeout<T>(
         &self,
         target: &KubeTarget,
+        command: &[&str],
         time_limit: Duration,
         call: impl Future<Output = Result<T, KubeError>>,
     ) -> Result<T, KubeError> {
-        let result = timeout(time_limit, call).await;
+        let what = base::log::command(&format!("pod {}", self.pod), command);
+        let result = timeout(time_limit, base::log::timed(what, call)).await;
         result.map_err(|_| target.timeout_error(&self.describe_exec(), time_limit))?
     }
 
@@ -126,7 +128,9 @@ pub async fn exec_pipe(
     time_limit: Duration,
 ) -> Result<DuplexStream, KubeError> {
     let started = start(target, container, command, Stdin::Open);
-    let process = container.with_timeout(target, time_limit, started).await?;
+    let process = container
+        .with_timeout(target, command, time_limit, started)
+        .await?;
     Ok(pipe(process))
 }
 
@@ -155,7 +159,9 @@ pub async fn exec_agent(
             }
         }
     };
-    container.with_timeout(target, time_limit, connect).await
+    container
+        .with_timeout(target, command, time_limit, connect)
+        .await
 }
 
 /// Runs a command without input, and waits for it to exit.
@@ -178,7 +184,9 @@ pub async fn exec(
             message,
         })
     };
-    container.with_timeout(target, time_limit, run).await
+    container
+        .with_timeout(target, command, time_limit, run)
+        .await
 }
 
 /// Reads until the stream ends or fails.

@@ -84,11 +84,18 @@ pub async fn log_in(
     let mut options = SshOptions::new(connect_timeout);
     let mut give_up = Some(give_up);
     loop {
-        match try_log_in(destination, helper, options, give_up.take()).await {
+        let timer = base::log::Timer::start(format!("ssh login to {destination}"));
+        let result = try_log_in(destination, helper, options, give_up.take()).await;
+        timer.end(if result.is_ok() { "done" } else { "failed" });
+        match result {
             Ok(machine) => return Ok(Arc::new(machine)),
             Err(error) => match options.for_retry(&error, may_prompt()) {
                 Some(next) => options = next,
-                None => return Err(error.explain(destination)),
+                None => {
+                    let error = error.explain(destination);
+                    base::log::event(&error);
+                    return Err(error);
+                }
             },
         }
     }
@@ -110,6 +117,9 @@ async fn try_log_in(
     give_up: Option<impl Future<Output = String>>,
 ) -> Result<RemoteMachine, LoginError> {
     let (ssh, mut shell) = connect(destination, options, give_up).await?;
+    base::log::event(format_args!(
+        "ssh login to {destination}: connected, becoming root"
+    ));
     shell.become_root(destination).await?;
     shell.start_agent(helper).await?;
     let agent = Agent::new(shell.stdout, shell.stdin);

@@ -12,6 +12,10 @@ pub struct PrinterArgs {
     /// output formats are not affected
     #[arg(long, global = true, help_heading = "Output")]
     pub plain: bool,
+    /// Log requests, node commands and decisions to stderr, without secrets; all levels above 0 are the same
+    #[arg(short, long, alias = "verbose", global = true, help_heading = "Output", value_name = "LEVEL",
+        num_args = 0..=1, require_equals = true, default_missing_value = "1", overrides_with = "v")]
+    v: Option<u8>,
 }
 
 impl PrinterArgs {

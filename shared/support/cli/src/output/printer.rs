@@ -124,9 +124,10 @@ impl Printer {
     }
 
     /// Shows a progress bar for `length` bytes, or else a spinner, on stderr. It is hidden in quiet
-    /// or plain mode, and without a terminal.
+    /// or plain mode, with `-v`, and without a terminal.
     pub fn progress(self, message: &str, length: Option<u64>) -> ProgressBar {
-        let hidden = self.quiet || self.plain || !io::stderr().is_terminal();
+        let hidden =
+            self.quiet || self.plain || base::log::is_enabled() || !io::stderr().is_terminal();
         let target = if hidden {
             ProgressDrawTarget::hidden()
         } else {

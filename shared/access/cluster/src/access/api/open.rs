@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::error::ShownError;
+use base::log;
 use etcd_api::StreamFactory;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -107,7 +108,8 @@ pub async fn open(
         if settings.via.is_none() && settings.login.is_none() && !settings.is_repair {
             etcdctl.start_probes();
         }
-        match read_certificate(settings, target, &etcd.pods).await {
+        let read = read_certificate(settings, target, &etcd.pods);
+        match log::timed("read a client certificate".to_owned(), read).await {
             Ok((tls, pod)) => {
                 etcdctl.cancel_probes();
                 access.tls.ca = access.tls.ca.or(tls.ca);
@@ -132,6 +134,9 @@ pub async fn open(
         _ => reach::is_reachable(&etcd.endpoints, &access.tls, settings.dial_timeout).await?,
     };
     if !connects_directly {
+        if settings.via.is_none() {
+            log::event("access method: api-portforward, because direct connections failed");
+        }
         access.via = Via::ApiPortforward;
         let streams = PodStreams::new(target, discovery, /* helper */ None);
         access.streams = Some(Arc::new(streams));
@@ -160,6 +165,7 @@ fn without_certificate(
     }
     access.notes.extend(read_error);
     if etcd.pods.iter().any(EtcdPod::is_running) && settings.login.is_none() {
+        log::event("access method: api-exec, because there is no client certificate");
         return with_etcdctl(settings, etcdctl, access);
     }
     let advice = match etcd.distribution {

@@ -11,9 +11,10 @@ use super::group::push_flag;
 #[derive(Clone, Debug, Default, clap::Args)]
 #[command(next_help_heading = "Docker access")]
 pub struct DockerArgs {
-    /// Docker engine of a node (can be repeated); {address} and {node} are filled in for each node,
-    /// as in ssh://root@{address}
-    #[arg(long, value_name = "[NODE=]URL", verbatim_doc_comment)]
+    /// Docker engine of a node (can be repeated)
+    ///
+    /// {address} and {node} are filled in for each node, as in ssh://root@{address}
+    #[arg(long, value_name = "[NODE=]URL")]
     pub docker_host: Vec<DockerHostArg>,
     /// Docker context whose engine runs etcd
     #[arg(long, value_name = "NAME")]

@@ -24,27 +24,28 @@ pub struct MethodInputs {
     pub has_local_etcd: bool,
 }
 
-/// Returns the method given with `--via`, or else the first in `precedence` that applies.
-pub fn choose(inputs: &MethodInputs) -> Result<Via, ShownError> {
+/// Returns the method given with `--via`, or else the first in `precedence` that applies, and the reason.
+pub fn choose(inputs: &MethodInputs) -> Result<(Via, &'static str), ShownError> {
     if let Some(via) = inputs.forced {
-        return Ok(via);
+        return Ok((via, "it was requested"));
     }
+    let in_file = "the context's settings file selects it";
+    #[rustfmt::skip]
     let precedence = [
-        (inputs.ssh == Origin::Flag, Via::Ssh),
-        (inputs.endpoints == Origin::Flag, Via::Endpoints),
-        (inputs.docker == Origin::Flag, Via::Docker),
-        (inputs.endpoints == Origin::Environment, Via::Endpoints),
-        (inputs.ssh == Origin::ContextFile, Via::Ssh),
-        (inputs.endpoints == Origin::ContextFile, Via::Endpoints),
-        (inputs.docker == Origin::ContextFile, Via::Docker),
-        (inputs.has_kube_flags, Via::Api),
-        (inputs.has_local_etcd, Via::Local),
-        (inputs.has_kubeconfig, Via::Api),
+        (inputs.ssh == Origin::Flag, Via::Ssh, "--ssh is given"),
+        (inputs.endpoints == Origin::Flag, Via::Endpoints, "--endpoints is given"),
+        (inputs.docker == Origin::Flag, Via::Docker, "a Docker flag is given"),
+        (inputs.endpoints == Origin::Environment, Via::Endpoints, "ETCDCTL_ENDPOINTS is set"),
+        (inputs.ssh == Origin::ContextFile, Via::Ssh, in_file),
+        (inputs.endpoints == Origin::ContextFile, Via::Endpoints, in_file),
+        (inputs.docker == Origin::ContextFile, Via::Docker, in_file),
+        (inputs.has_kube_flags, Via::Api, "a kubectl flag is given"),
+        (inputs.has_local_etcd, Via::Local, "etcd is installed on this machine"),
+        (inputs.has_kubeconfig, Via::Api, "there is a kubeconfig or a service account"),
     ];
     precedence
-        .iter()
-        .find(|(applies, _)| *applies)
-        .map(|(_, via)| *via)
+        .into_iter()
+        .find_map(|(applies, via, reason)| applies.then_some((via, reason)))
         .ok_or_else(|| {
             ShownError::usage("cannot find an etcd cluster")
             .caused_by("there are no access flags, no ETCDCTL_ENDPOINTS, no kubeconfig with a \
@@ -82,7 +83,7 @@ mod tests {
                 has_kubeconfig: kube_flags,
                 has_local_etcd: local_files,
             };
-            assert_eq!(choose(&inputs).ok(), want, "{inputs:?}");
+            assert_eq!(choose(&inputs).ok().map(|(via, _)| via), want, "{inputs:?}");
         }
     }
 }

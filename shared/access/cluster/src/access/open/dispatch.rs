@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use base::error::ShownError;
+use base::log;
 use futures_util::future::LocalBoxFuture;
 use kubernetes::{KubeError, KubeLogin, current_context};
 use model::Via;
@@ -21,7 +22,10 @@ use crate::access::{NamedTargets, Origin, Settings, SilentHosts, kube_options};
 /// Opens the access method given with `--via`, or else the first that applies.
 pub fn open(settings: Settings) -> LocalBoxFuture<'static, Result<Access, ShownError>> {
     // Each crate that awaits an unboxed future gets its own copy of the code, which is large.
-    Box::pin(select_and_open(settings))
+    Box::pin(log::timed(
+        "find the members".to_owned(),
+        select_and_open(settings),
+    ))
 }
 
 /// Chooses the method from the settings, the kubeconfig and this machine's files, and opens it.
@@ -55,7 +59,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
     // This first choice only decides whether to search this machine for etcd.
     let local = match choose(&inputs) {
         // These take precedence over a local etcd and do not use its certificates.
-        Ok(Via::Endpoints | Via::Docker | Via::Ssh) => None,
+        Ok((Via::Endpoints | Via::Docker | Via::Ssh, _)) => None,
         _ => LocalEtcd::find(&settings, search, &tls).await,
     };
     let mut local_tls_error = None;
@@ -66,7 +70,11 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
             _ => inputs.has_local_etcd = true,
         }
     }
-    let via = check_kubeconfig(choose(&inputs), kubeconfig_error, &settings)?;
+    let choice = choose(&inputs).map(|(via, reason)| {
+        log::event(format_args!("access method: {via}, because {reason}"));
+        via
+    });
+    let via = check_kubeconfig(choice, kubeconfig_error, &settings)?;
     let fell_back_to_api = via == Via::Api && settings.via.is_none() && !settings.has_kube_flags;
     let mut notes = Vec::new();
     if fell_back_to_api && let Some(why) = local_tls_error {
