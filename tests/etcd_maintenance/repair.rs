@@ -132,7 +132,8 @@ fn an_operation_that_did_not_help_is_not_repeated() {
 /// Does what the first step or its refusal asks. The operator keeps the data of the healthy first member,
 /// and knows that an unreachable machine is gone.
 fn decide(user: &User, report: &Value) {
-    let step = &report["plan"]["steps"][0];
+    let mut steps = report["plan"]["steps"].as_array().unwrap().iter();
+    let step = steps.find(|step| step["commands"].is_array()).unwrap();
     let advice = report["refusals"].get(0).unwrap_or(step);
     let mut choices = advice["choices"].as_array().into_iter().flatten();
     let is_wanted = |it: &&Value| {
@@ -328,13 +329,18 @@ fn an_rke2_server_is_removed_instead_of_replaced_during_the_alarm() {
             .chain(id)
             .chain([24, 1]),
     );
-    lab::Run::new("curl").input(frame).args("-sSf -o /dev/null --noproxy * -H content-type:application/grpc --data-binary @- --cacert".split(' '))
+    lab::Run::new("curl")
+        .input(frame)
+        .args("-sSf -o /dev/null --noproxy * -H content-type:application/grpc --data-binary @- --cacert".split(' '))
         .arg(ca)
         .arg("--cert")
         .arg(certificate)
         .arg("--key")
         .arg(key)
-        .arg(format!("{}/etcdserverpb.Maintenance/Alarm", lab.node(0).client_url()))
+        .arg(format!(
+            "{}/etcdserverpb.Maintenance/Alarm",
+            lab.node(0).client_url()
+        ))
         .succeed();
     let refusal = user.expect(&user.replace("node n3 --yes"), 3, &["(nospace)"]);
     user.expect(&crate::advice::printed(&refusal, "remove").unwrap(), 0, &[]);

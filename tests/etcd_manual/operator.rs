@@ -119,10 +119,12 @@ impl<'a> Operator<'a> {
         loop {
             let report = until("a healthy report or new advice", EFFECT, || {
                 let report = latest.take().map_or_else(|| self.report(), Ok)?;
-                let has_advice = report
+                // A condition is a step of its own, before the commands for the same findings.
+                let mut first_advice = report
                     .steps
-                    .first()
-                    .is_some_and(|it| !commands(it).is_empty());
+                    .iter()
+                    .take_while(|step| step["findings"] == report.steps[0]["findings"]);
+                let has_advice = first_advice.any(|step| !commands(step).is_empty());
                 let is_new =
                     has_advice && !seen.contains(&report.advice()) && seen.len() < MAX_ROUNDS;
                 match report.is_healthy || is_new {
@@ -159,7 +161,9 @@ impl<'a> Operator<'a> {
                 // These steps change what the later ones have assumed.
                 let needs_check =
                     |it: &&str| it.starts_with("kubectl etcd-health") || it.contains(" recover ");
-                if step["kind"] == "decision" || commands.iter().any(needs_check) {
+                if (step["kind"] == "decision" && !commands.is_empty())
+                    || commands.iter().any(needs_check)
+                {
                     break;
                 }
             }

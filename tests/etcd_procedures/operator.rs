@@ -96,10 +96,14 @@ impl Operator {
         report
     }
 
-    /// Runs the commands of the plan's first step. There is no terminal, so it adds `--yes` to a repair.
+    /// Runs the commands of the first step that has any. There is no terminal, so it adds `--yes`.
     pub fn follow(&self, id: &str) -> String {
         let report = self.report(id);
-        let first = report.split("\n2) ").next().unwrap();
+        let mut beginnings =
+            (2..9).map(|next| report.split(&format!("\n{next}) ")).next().unwrap());
+        let first = beginnings
+            .find(|text| commands(text).next().is_some())
+            .unwrap();
         let first = first.split("or choice B").next().unwrap();
         assert!(commands(first).next().is_some());
         for command in commands(first).filter(|it| !it.starts_with("kubectl etcd-health")) {

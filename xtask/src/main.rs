@@ -15,6 +15,8 @@ mod headers;
 mod helper_targets;
 mod install;
 mod lab;
+#[cfg(test)]
+mod layers;
 mod record;
 mod setup;
 mod soak;

@@ -297,8 +297,9 @@ impl<'p> Planner<'p> {
             self.guarded(proposal, phase, remedy, &guard);
             return;
         }
-        if member.safety.doubt().is_some() {
-            remedy.text += " The command first checks that a start is safe.";
+        if let Some(doubt) = member.safety.doubt() {
+            remedy.text +=
+                &format!(" So far, {doubt}, so the command checks that a start is safe.");
         }
         self.run(proposal, phase, remedy);
     }
@@ -314,7 +315,8 @@ impl<'p> Planner<'p> {
             Some(replacement)
                 if member.activity == Activity::Stopped
                     && phase == Phase::Replace
-                    && replacement.is_automatic() =>
+                    && replacement.is_automatic()
+                    && !replacement.is_blocked =>
             {
                 replacement.text = format!("{} {}", precaution.text, replacement.text);
             }

@@ -17,7 +17,7 @@ pub struct Remedy {
     /// Alternatives, of which the operator follows exactly one.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub choices: Vec<Choice>,
-    /// Says that the commands are untested, or need a program that the node lacks.
+    /// A limit of the commands: they are untested, or need a program, a login or a consent.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub caveat: Option<String>,
     /// The actions around this one. Each becomes a step of its own.

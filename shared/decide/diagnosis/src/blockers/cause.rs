@@ -140,7 +140,7 @@ fn refusal_for_first_cause(
     );
     refusal
         .remedy
-        .extend(cause.quote.map(|quote| format!("\n{quote}")));
+        .insert_str(0, &cause.quote.unwrap_or_default());
     Some(refusal)
 }
 
@@ -172,7 +172,7 @@ fn runtime_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Caus
     let reported = finding.evidence.last()?;
     Some(Cause {
         description: finding.title,
-        quote: Some(format!("The runtime reports \"{}\".", reported.text)),
+        quote: Some(format!("The runtime reports \"{}\". ", reported.text)),
         remedy: finding.remedy.text,
     })
 }
@@ -202,7 +202,7 @@ fn logged_cause(member: &MemberView<'_>, origin: Origin, is_running: bool) -> Op
     let is_repaired = cause.id == "bind-addr" && member.has_listen_addresses();
     (is_current && !is_repaired && signature(cause)?.origin == origin).then(|| Cause {
         description: cause.cause.clone(),
-        quote: Some(format!("Its log says \"{}\".", cause.last.text)),
+        quote: Some(format!("Its log says \"{}\". ", cause.last.text)),
         remedy: cause.remedy.clone(),
     })
 }

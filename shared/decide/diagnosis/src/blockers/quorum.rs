@@ -160,10 +160,9 @@ impl ClusterView<'_> {
             "" => "Check that the running members can reach each other on their peer ports \
                    (2380)."
                 .to_owned(),
-            names => format!(
-                "Check the files of {names} with the dry run before you start, remove or \
-                              wipe any member."
-            ),
+            names => {
+                format!("Check the files of {names} before you start, remove or wipe any member.")
+            }
         };
         let may_be_split = self.quorum.unknown_voters >= self.quorum.quorum;
         if may_be_split {
@@ -172,7 +171,7 @@ impl ClusterView<'_> {
                 "First check from another machine whether the unreachable members have a quorum. ",
             );
         } else if needs_file_check {
-            text += " It prints the start commands or a recovery plan.";
+            text += " The dry run does that, and prints the start commands or a recovery plan.";
         }
         let mut commands = Vec::new();
         // Advise another health check first if no member is down, or if a member's process was not seen.

@@ -103,8 +103,8 @@ impl Procedures for Kubeadm {
             ""
         };
         let text = format!(
-            "Renew the certificates with these commands, which then restart the control \
-                            plane pods{order}. {NEW_KUBECONFIG_NOTE}"
+            "Restart nothing before you run these commands, which renew the certificates \
+                            and restart the control plane pods{order}. {NEW_KUBECONFIG_NOTE}"
         );
         let remedy = Remedy::new(
             Need::Procedure,

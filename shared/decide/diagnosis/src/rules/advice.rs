@@ -106,9 +106,9 @@ impl<'a> ClusterView<'a> {
             finding = self.offer_recovery_from_member(finding, member);
         }
         if let Some(blocker) = blocked_by(RefusalId::VoterBesideOne) {
-            finding.remedy = finding.remedy.first(format!(
-                "{} Otherwise, the replacement asks you to accept the risk of adding a voter beside the \
-                 only one.",
+            finding.remedy.caveat = Some(format!(
+                "One voting member is left. {} Otherwise, the replacement asks you to accept that \
+                 risk.",
                 blocker.remedy
             ));
         }
@@ -119,8 +119,10 @@ impl<'a> ClusterView<'a> {
             );
         }
         if self.needs_ssh(member) {
-            finding.remedy.caveat =
-                Some(format!("For this node, ssh is required. {SSH_USER_HINT}"));
+            finding
+                .remedy
+                .caveat
+                .get_or_insert(format!("For this node, ssh is required. {SSH_USER_HINT}"));
         }
         self.offer_retirement(finding, member)
     }

@@ -225,10 +225,8 @@ fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
             .with_evidence(source, evidence);
         return Some(finding.with_severity(severity));
     }
-    let cause = format!(
-        "it expired {days} ago, so new connections fail; open ones work until a \
-                         restart"
-    );
+    let cause =
+        format!("it expired {days} ago, so new connections fail; expiry leaves the data intact");
     let mut finding = EXPIRED
         .finding(member.subject(), cause)
         .with_evidence(source, evidence);

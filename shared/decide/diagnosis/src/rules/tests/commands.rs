@@ -249,7 +249,12 @@ fn no_start_is_advised_with_force_new_cluster() {
         let all: Vec<_> = found.iter().flat_map(|f| &f.remedy.commands).collect();
         assert!(!all.iter().any(|c| c.contains(" start ")), "{all:?}");
         let text = &found[0].remedy.text;
-        assert!(text.contains("Do not start"), "{text}");
+        assert!(
+            text.starts_with(
+                "Remove force-new-cluster from the settings of etcd-n3 (container etcd"
+            ),
+            "{text}"
+        );
     }
 }
 

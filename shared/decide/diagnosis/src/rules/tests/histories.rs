@@ -123,7 +123,7 @@ fn equal_hashes_at_an_old_revision_make_no_majority() {
         found[0]
             .remedy
             .text
-            .starts_with("The data of etcd-n3 includes")
+            .contains("The data of etcd-n3 includes")
     );
     assert_eq!(
         choices(&found[0].remedy)[..2],

@@ -111,7 +111,7 @@ fn a_wrong_owner_is_corrected_first_even_without_a_logged_error() {
         ..HostFacts::default()
     });
     let commands = planned_commands(observation);
-    assert!(commands[0].ends_with("10.0.0.3 stop etcd"));
+    assert!(commands[0].contains("etcd-replace stop etcd-n3"));
     assert!(commands[1].contains("chown etcd /d"));
     assert!(commands[2].contains("recover --dry-run"));
 }
@@ -201,7 +201,11 @@ fn members_that_restart_without_access_are_stopped_before_a_recovery() {
         crash_loop(member_mut(&mut observation, index), &[line]);
     }
     let commands = planned_commands(observation);
-    assert!(commands[..3].iter().all(|it| it.ends_with(" stop etcd")));
+    assert!(
+        commands[..3]
+            .iter()
+            .all(|it| it.contains("etcd-replace stop etcd-n"))
+    );
     assert!(commands.last().unwrap().contains("recover --dry-run"));
 }
 
@@ -253,13 +257,12 @@ fn a_dry_run_that_would_refuse_is_announced() {
         crash_loop(member_mut(&mut observation, index), &[]);
     }
     assert!(
-        !findings(observation.clone())[0]
-            .remedy
-            .text
-            .contains("would-fail")
+        !planned_commands(observation.clone())
+            .concat()
+            .contains("chown")
     );
     let process = member_mut(&mut observation, 3).process.as_mut().unwrap();
     process.state = ProcessState::Exited;
     process.host.get_or_insert_default().storage = Some(owned_by_root("/d"));
-    assert!(findings(observation)[0].remedy.text.contains("would-fail"));
+    assert!(planned_commands(observation)[0].contains("chown"));
 }

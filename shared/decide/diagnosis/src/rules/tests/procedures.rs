@@ -42,7 +42,7 @@ fn expired_certificates_are_one_finding_with_only_this_distribution_s_tool() {
         assert_eq!(groups.len(), 1);
         assert_eq!(groups[0].subject(), "members etcd-n1, etcd-n2, etcd-n3");
         let remedy = groups[0].merged().remedy;
-        assert!(remedy.text.contains("data intact"));
+        assert!(groups[0].merged().cause.contains("data intact"));
         assert_eq!(
             remedy.commands.last().unwrap(),
             "kubectl etcd-health --ssh n1"
@@ -155,7 +155,7 @@ fn no_address_is_guessed_and_no_certificate_is_assumed() {
     for (observation, words) in [(several, "several addresses"), (without_key, "CA's key")] {
         let remedy = findings(observation).remove(0).remedy;
         assert!(remedy.text.contains(words), "{remedy:?}");
-        assert!(!remedy.text.contains("following steps"));
+        assert!(!remedy.text.contains("and all data"));
         assert_eq!(remedy.commands, ["kubectl etcd-health --ssh n1"]);
     }
 }
@@ -266,8 +266,7 @@ fn the_reasons_for_which_the_kubelet_stops_etcd_are_told_apart() {
         assert_eq!(finding_ids(&assessment), [id, "single-voter"]);
         assert!(
             assessment.findings[0]
-                .remedy
-                .text
+                .cause
                 .contains("leave the data intact")
         );
     }

@@ -198,7 +198,11 @@ fn a_renewal_starts_no_member_that_is_stopped_forced_restored_or_not_understood(
         assert!(!starts.concat().contains("10.0.0.3"), "{commands}");
         let first = commands.lines().next().unwrap();
         assert!(first.ends_with("&&"), "{commands}");
-        assert_eq!(first.contains("systemctl stop"), needs_stop, "{commands}");
+        assert_eq!(
+            first.contains("replace stop etcd-n3"),
+            needs_stop,
+            "{commands}"
+        );
     }
 }
 
@@ -221,7 +225,7 @@ fn a_renewal_does_not_reconnect_a_forced_member_to_a_quorum() {
         let (_, commands) = procedure(with_one_expired(change));
         let (before_signing, _) = commands.split_once("openssl").unwrap();
         assert_eq!(
-            before_signing.contains("systemctl stop"),
+            before_signing.contains("replace stop etcd-n3"),
             needs_stop,
             "{commands}"
         );
@@ -257,7 +261,8 @@ fn force_new_cluster_is_removed_before_another_fault_is_corrected() {
         &["flag provided but not defined: -bogus"],
     );
     let text = findings(observation).remove(0).remedy.text;
-    assert!(text.starts_with("Remove force-new-cluster"), "{text}");
+    let (precautions, _) = text.split_once("Correct or remove the flag").unwrap();
+    assert!(precautions.contains("Remove force-new-cluster"), "{text}");
 }
 
 #[test]
@@ -277,7 +282,10 @@ fn a_restored_member_with_a_valid_certificate_stops_before_its_peers_are_renewed
     );
     let (_, commands) = procedure(observation);
     let (before_signing, _) = commands.split_once("openssl").unwrap();
-    assert!(before_signing.contains("systemctl stop"), "{commands}");
+    assert!(
+        before_signing.contains("replace stop etcd-n3"),
+        "{commands}"
+    );
 }
 
 #[test]
@@ -427,7 +435,7 @@ fn a_renewal_on_kubeadm_first_ends_a_forced_member() {
         let (_, commands) = procedure(on_kubeadm(with_one_expired(FORCED), manifest));
         let (first, rest) = commands.split_once("&&").unwrap();
         assert!(
-            first.contains("pkill -KILL") && rest.contains("certs renew"),
+            first.contains("replace stop etcd-n3") && rest.contains("certs renew"),
             "{commands}"
         );
     }

@@ -129,7 +129,7 @@ fn a_leader_that_is_too_slow_to_report_its_status_is_named_but_not_moved() {
     leader.unwrap().status = Probe::failed(ProbeErrorKind::NoAnswer, "timed out");
     let finding = findings(observation).remove(0);
     assert_eq!(finding.evidence[0].source, "n3 (leader)");
-    assert!(finding.remedy.text.contains("unlikely to succeed"));
+    assert!(finding.cause.contains("unlikely to succeed"));
     assert!(!finding.remedy.commands.concat().contains("move-leader"));
 }
 

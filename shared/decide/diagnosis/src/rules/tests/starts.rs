@@ -103,7 +103,7 @@ fn a_forced_member_is_stopped_before_its_repair_after_its_peers_have_exited() {
         crash_loop(member_mut(&mut observation, index), &[]);
     }
     crash_loop(member_mut(&mut observation, 3), &[line]);
-    assert!(planned_commands(observation)[0].ends_with("10.0.0.3 sudo docker stop etcd"));
+    assert!(planned_commands(observation)[0].contains("etcd-replace stop etcd-n3"));
 }
 
 #[test]

@@ -41,9 +41,7 @@ pub(crate) fn assert_readable(plan: &Plan) {
             .map(|choice| &choice.label)
             .chain([&remedy.text])
         {
-            if let Some(f) = fault(text) {
-                eprintln!("STEPFAULT {f}: {text}");
-            }
+            assert_eq!(fault(text), None, "{text}");
         }
         let unknown = commands_without_evidence(&remedy.text, remedy.all_commands());
         assert!(

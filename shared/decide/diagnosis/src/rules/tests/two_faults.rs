@@ -61,11 +61,7 @@ fn a_paused_member_that_was_forced_is_ended_without_running_again() {
         "{commands}"
     );
     assert!(
-        commands
-            .lines()
-            .next()
-            .unwrap()
-            .ends_with("docker kill etcd"),
+        commands.starts_with("kubectl etcd-replace stop etcd-n3"),
         "{commands}"
     );
 }

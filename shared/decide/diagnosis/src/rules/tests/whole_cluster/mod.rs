@@ -133,3 +133,34 @@ fn an_interrupted_run_comes_first_and_repairs_its_member() {
     let operations = Vec::from_iter(commands.filter_map(|it| Some(it.operation()?.arguments())));
     assert_eq!(operations, ["resume run-1", "restart etcd-n3"]);
 }
+
+#[test]
+fn a_step_comes_before_those_that_it_blocks() {
+    use Fault::{Corrupt, ForceFlag, Forced, Paused, Stopped};
+    let plan = assess(World::new(3, &[(2, Forced), (2, Paused)]).observe(None)).plan;
+    assert!(plan.automatic_steps()[0].remedy.commands[0].contains("replace stop etcd-n3"));
+
+    let mut observation =
+        World::new(3, &[(1, Corrupt), (2, Corrupt), (2, ForceFlag)]).observe(None);
+    let place = model::Place {
+        path: "/etc/etcd.env".to_owned(),
+        line: 7,
+    };
+    crate::testing::nodes::host(&mut observation, 3)
+        .setting_places
+        .insert("force-new-cluster".to_owned(), vec![place]);
+    let plan = assess(observation).plan;
+    assert!(
+        plan.steps[0]
+            .remedy
+            .text
+            .contains("line 7 of \"/etc/etcd.env\""),
+        "{plan:#?}"
+    );
+
+    let mut observation = World::new(3, &[(2, Stopped)]).observe(None);
+    for member in &mut observation.members[..2] {
+        crate::testing::fail_all_probes(member, model::ProbeErrorKind::Auth);
+    }
+    assert_eq!(assess(observation).plan.steps[0].findings, ["access-user"]);
+}
