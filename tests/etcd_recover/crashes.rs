@@ -113,7 +113,7 @@ fn etcd_3_5_is_recovered_with_the_command_that_health_advises() {
         .lab
         .etcdctl(&["get", "x", &format!("--rev={}", report["revision"])])
         .unwrap();
-    read.assert_stderr("compacted");
+    lab::assert_contains(&read.stderr, "compacted");
 }
 
 fn files_are_copied_only_if_their_node_cannot_check_them(outage: &Outage) {
