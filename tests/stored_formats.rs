@@ -182,3 +182,14 @@ fn the_journal_of_a_restart_is_read() {
 fn the_site_and_the_snapshot_place_of_a_run_are_read() {
     parse_whole::<Entry>(&read(fixture("../format-site/journal.jsonl")));
 }
+
+#[test]
+fn the_journal_of_a_resumed_stop_is_read() {
+    let run = load_runs(&fixture("../format-stop")).unwrap().remove(0);
+    for line in read(run.folder.join(JOURNAL_FILE)).lines() {
+        parse_whole::<Entry>(line);
+    }
+    assert_eq!((run.operation, &*run.named), (engine::Kind::Stop, "n3"));
+    assert_eq!(run.outcome, Some(Outcome::Stopped));
+    parse_whole::<planner::Operation>(r#"{"operation":"stop","member":"n3"}"#);
+}

@@ -24,6 +24,7 @@ mod repair_site;
 mod restart;
 mod setups;
 mod slow_link;
+mod stop;
 mod systemd;
 mod top;
 mod user;

@@ -1,0 +1,132 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! `stop`, and the operations that follow it.
+
+use lab::{Lab, LabSpec, ServiceLab, Style};
+
+use crate::repair_site::{Fault, Site};
+use crate::user::User;
+
+const ENDED: &str = "its process has ended";
+
+#[track_caller]
+fn run(user: &User, arguments: &str, code: i32, phrase: &str) {
+    user.expect(
+        &user.replace(&format!("{arguments} --yes")),
+        code,
+        &[phrase],
+    );
+}
+
+fn corrupt(lab: &Lab, node: usize) {
+    let fault = lab::fault::Fault::named("multiref").unwrap();
+    fault.apply(lab, lab.node(node)).unwrap();
+}
+
+#[test]
+fn services_are_stopped_only_for_a_reason() {
+    let site = Site::new("stop", 3, &[(2, Fault::Paused)]);
+    let (user, before) = (&site.user, site.process_ids());
+    let shell = |script| site.lab.shell(2, script).unwrap();
+    run(user, "stop n2", 3, "it is healthy");
+    run(user, "stop n3", 3, "nothing shows that it endangers");
+    assert_eq!(site.process_ids(), before);
+
+    // Without its log, the member must not reach its peers. The cluster has no quorum.
+    site.inject(1, Fault::Stopped);
+    shell("cd /var/lib/etcd; mv member/wal .");
+    let files = "find /var/lib/etcd /etc/systemd/system -type f | sort | xargs cksum";
+    let before = shell(files);
+    run(user, "stop n3", 0, ENDED);
+    assert_eq!(shell(files), before);
+    assert_eq!(
+        shell("systemctl show -p ExecMainStatus --value etcd").trim(),
+        "9"
+    );
+    shell("cd /var/lib/etcd; mv wal member");
+    run(user, "restart n2 n3", 0, "3 of 3");
+
+    site.inject(2, Fault::Corrupt);
+    site.kill_after("stop", "stop n3 --yes");
+    user.expect("kubectl etcd-replace resume", 0, &[ENDED]);
+    site.wait_for_plan(&["node"]);
+    run(user, "node n3", 0, "replaced");
+    site.assert_whole(&[0, 1, 2]);
+}
+
+#[test]
+fn containers_keep_their_data_and_their_restart_policy() {
+    let lab = Lab::temporary(LabSpec::named("stop-docker").without_api()).unwrap();
+    let mut user = User::new(lab.docker_flags().join(" "), &lab.ssh().wrapper_folder);
+    user.timeouts = ["3s", "6s"];
+    let (node, data) = (lab.node(2), lab.node(2).data_dir());
+    let run = |verb, code, phrase| {
+        run(
+            &user,
+            &format!("{verb} {}", node.member_name()),
+            code,
+            phrase,
+        )
+    };
+    let rename = |from, to| std::fs::rename(data.join(from), data.join(to)).unwrap();
+    let assert_state = |expected| {
+        let format =
+            "--format={{.HostConfig.RestartPolicy.Name}} {{.State.Status}} {{.State.ExitCode}}";
+        let state = node.docker(["inspect", format, "etcd"]).ok().unwrap();
+        assert!(state.starts_with(expected), "{state}");
+    };
+    run("stop", 3, "it is healthy");
+    node.docker(["pause", "etcd"]).ok().unwrap();
+    rename("member", "moved");
+    run("stop", 3, "only its process still has it");
+    assert_state("always paused");
+    rename("moved", "member");
+
+    rename("member/wal", "wal");
+    run("stop", 0, ENDED);
+    assert_state("always exited 137");
+    rename("wal", "member/wal");
+    run("restart", 0, "3 of 3");
+
+    corrupt(&lab, 2);
+    run("stop", 0, ENDED);
+    assert_state("always exited");
+    run("node", 0, "replaced");
+    assert_state("always running");
+    lab.assert_consistent();
+}
+
+#[test]
+fn servers_of_rke2_and_k3s_are_stopped_and_replaced() {
+    for (name, style) in [("stop-rke2", Style::Rke2), ("stop-k3s", Style::K3s)] {
+        let lab = ServiceLab::up(name, &[style; 3]).unwrap();
+        let user = User::new("--ssh n1".to_owned(), &lab.directory().join("bin"));
+        lab.corrupt(2).unwrap();
+        run(&user, "stop n3", 0, ENDED);
+        run(&user, "node n3", 0, "replaced");
+    }
+}
+
+#[test]
+fn a_static_pod_is_stopped_and_replaced() {
+    let lab = Lab::temporary(LabSpec::kubeadm("stop-pod")).unwrap();
+    let mut user = User::new(
+        format!("--ssh ubuntu@{}", lab.node(0).address),
+        &lab.ssh().wrapper_folder,
+    );
+    user.timeouts = ["4s", "8s"];
+    let data = lab.node(2).data_dir();
+    lab::fault::Fault::named("process-paused")
+        .unwrap()
+        .apply(&lab, lab.node(2))
+        .unwrap();
+    std::fs::rename(data.join("member/wal"), data.join("wal")).unwrap();
+    run(&user, "stop n3", 0, ENDED);
+    std::fs::rename(data.join("wal"), data.join("member/wal")).unwrap();
+    run(&user, "restart n3", 0, "3 of 3");
+
+    corrupt(&lab, 2);
+    run(&user, "stop n3", 0, ENDED);
+    run(&user, "node n3", 0, "replaced");
+    lab.assert_consistent();
+}
