@@ -94,13 +94,6 @@ impl LabSpec {
         spec
     }
 
-    /// The same with the Docker engine of a Debian suite (`bookworm`, `trixie`, `sid`).
-    #[must_use]
-    pub fn engine_of(mut self, suite: &str) -> Self {
-        self.engine = Engine::Suite(suite.to_owned());
-        self
-    }
-
     /// The same without an API server.
     #[must_use]
     pub fn without_api(mut self) -> Self {

@@ -39,7 +39,7 @@ impl Soak {
         for entry in chosen {
             printer.note(&format!("{}: {}", entry.name, entry.what));
             let begun = Instant::now();
-            let passed = cargo(entry.cargo, entry.env)?;
+            let passed = cargo(&entry.arguments(), entry.env)?;
             is_good &= passed;
             let minutes = begun.elapsed().as_secs_f64() / 60.0;
             let result = if passed { "passed" } else { "FAILED" };

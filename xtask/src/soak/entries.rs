@@ -1,113 +1,76 @@
 // SPDX-License-Identifier: Apache-2.0
+
+use Cargo::{Lab, Other};
+
 /// One long test.
 pub struct Entry {
     /// Its name on the command line.
     pub name: &'static str,
     /// What it shows.
     pub what: &'static str,
-    /// Words after `cargo`.
-    pub cargo: &'static [&'static str],
+    /// What cargo runs.
+    cargo: Cargo,
     /// Variables that make it long.
     pub env: &'static [(&'static str, &'static str)],
 }
 
-const PROCEDURES: &[&str] = &[
-    "test",
-    "--workspace",
-    "--features=lab",
-    "--test",
-    "etcd_procedures",
-    "--",
-    "the_printed_commands_repair_the_cluster",
-    "--nocapture",
-];
+enum Cargo {
+    /// A lab suite, followed by further arguments of `cargo test`.
+    Lab(&'static str),
+    /// All of cargo's arguments.
+    Other(&'static str),
+}
+
+impl Entry {
+    /// The words after `cargo`.
+    pub fn arguments(&self) -> Vec<&'static str> {
+        let (prefix, rest) = match self.cargo {
+            Lab(rest) => ("test --workspace --features=lab --test", rest),
+            Other(all) => ("", all),
+        };
+        prefix.split_whitespace().chain(rest.split(' ')).collect()
+    }
+}
+
+const PROCEDURES: Cargo =
+    Lab("etcd_procedures -- the_printed_commands_repair_the_cluster --nocapture");
 
 /// docs/development/soak.md has the result of each.
 pub const ENTRIES: &[Entry] = &[
     Entry {
         name: "inspect-round-trips",
         what: "300 random containers on each of three Docker engines, and all variants and pairs of options on those and on podman: printed, made again, the same",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "docker_inspect_run",
-            "--",
-            "random_options",
-            "beside_each_other",
-            "every_option",
-        ],
+        cargo: Lab("docker_inspect_run -- random_options beside_each_other every_option"),
         env: &[("INSPECT_RUN_CASES", "300")],
     },
     Entry {
         name: "helper-arm64",
         what: "the node helper's tests and one replacement over ssh, with its arm64 build under qemu",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "helper_arm64",
-            "--test",
-            "etcd_services",
-            "--",
-            "commands::",
-            "arm64",
-        ],
+        cargo: Lab("helper_arm64 --test etcd_services -- commands:: arm64"),
         env: &[],
     },
     Entry {
         name: "slow-members",
         what: "each cause of slowness is the first finding of one check, the printed command cures a slow leader, and a busy or recovered cluster raises no warning",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "etcd_slow",
-            "--",
-            "--nocapture",
-            "--test-threads=1",
-        ],
+        cargo: Lab("etcd_slow -- --nocapture --test-threads=1"),
         env: &[],
     },
     Entry {
         name: "simulation",
         what: "every operation on a simulated cluster: killed or stopped at every point, then resumed or rolled back",
-        cargo: &["test", "--package=operations", "--lib", "simulation"],
+        cargo: Other("test --package=operations --lib simulation"),
         env: &[("SIMULATION_POINTS", "all")],
     },
     Entry {
         name: "replace-crashes",
         what: "a replacement killed before and after every call to the engine and to etcd and at every line of its journal, then resumed or rolled back",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "etcd_replace",
-            "--",
-            "crash_calls",
-            "crash_etcd",
-            "crash_journal",
-            "--nocapture",
-        ],
+        cargo: Lab("etcd_replace -- crash_calls crash_etcd crash_journal --nocapture"),
         env: &[("ETCD_REPLACE_CRASHES", "all")],
     },
     Entry {
         name: "ssh-drops",
         what: "a replacement over ssh whose connections are killed at each step, then resumed",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "etcd_ssh",
-            "--",
-            "dropped_connections",
-            "--nocapture",
-        ],
+        cargo: Lab("etcd_ssh -- dropped_connections --nocapture"),
         env: &[(
             "ETCD_SSH_DROP_AT",
             "lock,snapshot,save,stop,remove,set-aside,add,recreate,wait,verify",
@@ -116,62 +79,25 @@ pub const ENTRIES: &[Entry] = &[
     Entry {
         name: "ssh-settings",
         what: "a replacement that is interrupted by Ctrl-C and resumed, once for each ssh and sudo setting",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "etcd_ssh",
-            "--",
-            "stops_at_ctrl_c",
-            "--nocapture",
-        ],
+        cargo: Lab("etcd_ssh -- stops_at_ctrl_c --nocapture"),
         env: &[("ETCD_SSH_EACH_SETTING", "1")],
     },
     Entry {
         name: "k3s-never-ready",
         what: "a replacement on the k3s stand-in whose unit does not become active in time",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "etcd_services",
-            "--",
-            "rancher::k3s",
-            "--nocapture",
-        ],
+        cargo: Lab("etcd_services -- rancher::k3s --nocapture"),
         env: &[("ETCD_SERVICES_NEVER_READY", "1")],
     },
     Entry {
         name: "service-power-cuts",
         what: "a power cut of the node at every step of a replacement, on a systemd unit and on the RKE2 stand-in",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "etcd_services",
-            "--",
-            "kubeasz",
-            "rancher::rke2",
-            "--nocapture",
-        ],
+        cargo: Lab("etcd_services -- kubeasz rancher::rke2 --nocapture"),
         env: &[("ETCD_SERVICES_POWER_CUTS", "all")],
     },
     Entry {
         name: "replace-outages",
         what: "a survivor dying and the target's network cut at every step of a replacement",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "etcd_replace",
-            "--",
-            "outages",
-            "--nocapture",
-        ],
+        cargo: Lab("etcd_replace -- outages --nocapture"),
         env: &[("ETCD_REPLACE_OUTAGES", "all")],
     },
     Entry {
@@ -198,16 +124,7 @@ pub const ENTRIES: &[Entry] = &[
     Entry {
         name: "salvage-evidence",
         what: "2,040 seeded cases of damage on six histories of an operator, on etcd 3.4 and 3.5",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "etcd_salvage",
-            "--",
-            "evidence",
-            "--nocapture",
-        ],
+        cargo: Lab("etcd_salvage -- evidence --nocapture"),
         env: &[
             ("ETCD_SALVAGE_CASES", "170"),
             ("ETCD_SALVAGE_RELEASES", "3.4.23,3.5.16"),
@@ -216,16 +133,7 @@ pub const ENTRIES: &[Entry] = &[
     Entry {
         name: "salvage-damage",
         what: "20 seeds of each kind of damage on etcd 3.4 and 3.5, salvaged and compared with the acknowledged writes",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "etcd_salvage",
-            "--",
-            "seeded",
-            "--nocapture",
-        ],
+        cargo: Lab("etcd_salvage -- seeded --nocapture"),
         env: &[("ETCD_SALVAGE_SEEDS", "20")],
     },
     Entry {
@@ -249,64 +157,31 @@ pub const ENTRIES: &[Entry] = &[
     Entry {
         name: "recover-histories",
         what: "the recovery decisions on 100,000 simulated raft histories",
-        cargo: &["test", "--package=recovery", "--lib", "simulation"],
+        cargo: Other("test --package=recovery --lib simulation"),
         env: &[("RECOVERY_SEEDS", "100000")],
     },
     Entry {
         name: "faults-3.5",
         what: "the diagnosis of every fault on etcd 3.5.16",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "etcd_replace",
-            "etcd_3_5_16_is_diagnosed",
-        ],
+        cargo: Lab("etcd_replace etcd_3_5_16_is_diagnosed"),
         env: &[("ETCD_FAULTS", "all")],
     },
     Entry {
         name: "released-runs",
         what: "every operation of every released commit, killed after each step on Docker and systemd, and resumed by this build",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "etcd_recover",
-            "--",
-            "releases::docker",
-            "releases::systemd",
-            "--nocapture",
-        ],
+        cargo: Lab("etcd_recover -- releases::docker releases::systemd --nocapture"),
         env: &[],
     },
     Entry {
         name: "released-runs-kubeadm",
         what: "replacements and recoveries of every released commit, killed after each step that moves a manifest, and resumed by this build",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "etcd_recover",
-            "--",
-            "releases::kubeadm",
-            "--nocapture",
-        ],
+        cargo: Lab("etcd_recover -- releases::kubeadm --nocapture"),
         env: &[],
     },
     Entry {
         name: "replace-pairs",
         what: "every pair of etcd's version, number of members, role of the target and way to the engine",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "etcd_replace",
-            "pairwise",
-        ],
+        cargo: Lab("etcd_replace pairwise"),
         env: &[("ETCD_REPLACE_PAIRS", "all")],
     },
     Entry {
@@ -420,76 +295,32 @@ pub const ENTRIES: &[Entry] = &[
     Entry {
         name: "manual-procedures",
         what: "a manual replacement, join and restore, stopped after each step or without a step or flag, and finished by following health, on systemd and Docker",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "etcd_manual",
-            "--",
-            "--nocapture",
-        ],
+        cargo: Lab("etcd_manual -- --nocapture"),
         env: &[("ETCD_MANUAL_CASES", "all")],
     },
     Entry {
         name: "workstations",
         what: "the Windows binaries under Wine, a compile check for macOS, and its limit on open files",
-        cargo: &[
-            "test",
-            "--workspace",
-            "--features=lab",
-            "--test",
-            "etcd_workstations",
-            "--",
-            "--test-threads=1",
-        ],
+        cargo: Lab("etcd_workstations -- --test-threads=1"),
         env: &[],
     },
     Entry {
         name: "logs-fuzz",
         what: "seeded mutation fuzzing and property tests of the log reader",
-        cargo: &["test", "--workspace", "--test", "saved_logs", "properties"],
+        cargo: Other("test --workspace --test saved_logs properties"),
         env: &[("PROPTEST_CASES", "12000")],
     },
     Entry {
         name: "db-fuzz",
         what: "ten minutes of coverage-guided fuzzing of the readers of etcd's files",
-        cargo: &["xtask", "fuzz", "db", "--seconds", "600"],
+        cargo: Other("xtask fuzz db --seconds 600"),
         env: &[],
     },
 ];
 
 /// The test that runs the matrix named by `ETCD_KUBEADM_SOAK`.
-const KUBEADM: &[&str] = &[
-    "test",
-    "--workspace",
-    "--features=lab",
-    "--test",
-    "etcd_kubeadm",
-    "--",
-    "an_interrupted_replacement",
-    "--nocapture",
-];
+const KUBEADM: Cargo = Lab("etcd_kubeadm -- an_interrupted_replacement --nocapture");
 
-const RECOVER: &[&str] = &[
-    "test",
-    "--workspace",
-    "--features=lab",
-    "--test",
-    "etcd_recover",
-    "--",
-    "--exact",
-    "scenarios",
-    "--nocapture",
-];
+const RECOVER: Cargo = Lab("etcd_recover -- --exact scenarios --nocapture");
 
-const MAINTENANCE: &[&str] = &[
-    "test",
-    "--workspace",
-    "--features=lab",
-    "--test",
-    "etcd_maintenance",
-    "--",
-    "a_full_database",
-    "--nocapture",
-];
+const MAINTENANCE: Cargo = Lab("etcd_maintenance -- a_full_database --nocapture");

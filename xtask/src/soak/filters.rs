@@ -10,13 +10,14 @@ use super::entries::Entry;
 
 /// Fails unless the entry selects a test with each of its filters.
 pub fn check(entry: &Entry) -> Result<(), ShownError> {
-    if entry.cargo.first() != Some(&"test") {
+    let arguments = entry.arguments();
+    if arguments.first() != Some(&"test") {
         return Ok(());
     }
     let failed = || ShownError::failed(format!("cannot list the tests of \"{}\"", entry.name));
     let output = crate::cargo::cargo()
-        .args(entry.cargo)
-        .args((!entry.cargo.contains(&"--")).then_some("--"))
+        .args(&arguments)
+        .args((!arguments.contains(&"--")).then_some("--"))
         .arg("--list")
         .stderr(Stdio::inherit())
         .output()
@@ -24,7 +25,7 @@ pub fn check(entry: &Entry) -> Result<(), ShownError> {
     if !output.status.success() {
         return Err(failed());
     }
-    match unmatched(entry.cargo, &String::from_utf8_lossy(&output.stdout)) {
+    match unmatched(&arguments, &String::from_utf8_lossy(&output.stdout)) {
         None => Ok(()),
         Some(filter) => Err(ShownError::failed(format!(
             "the filter \"{filter}\" of the soak entry \"{}\" matches no test",

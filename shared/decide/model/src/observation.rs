@@ -86,6 +86,20 @@ pub struct FailedLogin {
 }
 
 impl AccessReport {
+    /// A report without flags, notes or failures.
+    pub fn new(via: Via, source: String) -> Self {
+        Self {
+            via,
+            source,
+            distribution: None,
+            from_cache: None,
+            flags: Vec::new(),
+            notes: Vec::new(),
+            without_process: Vec::new(),
+            failed_logins: Vec::new(),
+        }
+    }
+
     /// The prefix of the note that a larger cluster was seen at these addresses.
     pub const REPLACED_CLUSTER_PREFIX: &str =
         "an earlier run saw another cluster at these addresses";

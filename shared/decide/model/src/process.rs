@@ -91,6 +91,32 @@ pub enum Resource {
 }
 
 impl ProcessObservation {
+    /// A process about which nothing else is known.
+    pub fn new(kind: ProcessKind, name: String, state: ProcessState) -> Self {
+        Self {
+            kind,
+            name,
+            state,
+            seen_on: String::new(),
+            state_text: String::new(),
+            id: None,
+            node: None,
+            image: None,
+            exit_code: None,
+            restart_count: None,
+            started_at: None,
+            finished_at: None,
+            error: None,
+            restart_policy: None,
+            pod: None,
+            host: None,
+            oom_killed: false,
+            config: EtcdConfig::default(),
+            log: Probe::NotTried,
+            setup: ProcessSetup::default(),
+        }
+    }
+
     /// The raft state in its files, if their member list has this process. A restored database may list others.
     pub fn stored_membership(&self) -> Option<&crate::StoredRaftState> {
         let storage = self.host.as_ref()?.storage.as_ref()?;

@@ -1,10 +1,28 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::sync::LazyLock;
+
 use super::change::make_follower;
-use super::list::{ALL, LEADERLESS};
+use super::{certificate, database, membership, outage, resources, wal};
 use crate::error::{LabError, Result};
 use crate::lab_type::Lab;
 use crate::node::Node;
+
+/// Those after which the other members of three have no leader.
+const LEADERLESS: &[&str] = &["force-new-cluster-fired", "two-down", "three-down"];
+
+/// Every fault, in the order of `docs/development/lab.md`.
+static ALL: LazyLock<Vec<Fault>> = LazyLock::new(|| {
+    [
+        database::FAULTS,
+        wal::FAULTS,
+        membership::FAULTS,
+        resources::FAULTS,
+        certificate::FAULTS,
+        outage::FAULTS,
+    ]
+    .concat()
+});
 
 /// One way to break a node. `docs/development/lab.md` says what each shows.
 #[derive(Debug, Clone, Copy)]
@@ -20,7 +38,7 @@ pub struct Fault {
 impl Fault {
     /// All of them.
     pub fn all() -> &'static [Self] {
-        ALL
+        &ALL
     }
 
     /// One by its name.

@@ -8,11 +8,67 @@ use std::fs;
 use std::ops::Range;
 use std::path::PathBuf;
 
+use super::change::edit_stopped;
+use super::fault_type::Fault;
+use super::settled;
 use crate::error::{LabError, Result};
+use crate::lab_type::Lab;
 use crate::node::Node;
 
+pub(super) const FAULTS: &[Fault] = &[
+    Fault {
+        name: "wal-record",
+        what: "a record in the middle of the write-ahead log is damaged",
+        apply: |_, node| {
+            edit_stopped(node, &newest_segment(node)?, |bytes| {
+                // The longest record is an entry with keys in it; a byte of a value keeps its framing whole.
+                let longest = records(bytes)
+                    .into_iter()
+                    .max_by_key(ExactSizeIterator::len)
+                    .ok_or_else(|| LabError::value("the write-ahead log is empty"))?;
+                let middle = usize::midpoint(longest.start, longest.end);
+                if let Some(byte) = bytes.get_mut(middle) {
+                    *byte ^= 0x01;
+                }
+                Ok(())
+            })
+        },
+        settled: settled::crash_loops,
+    },
+    Fault {
+        name: "wal-tail",
+        what: "acknowledged entries are missing from the end of the write-ahead log",
+        apply: |_, node| {
+            // The leader remembers what this follower acknowledged; a new leader would not.
+            edit_stopped(node, &newest_segment(node)?, |bytes| {
+                let records = records(bytes);
+                let cut = records
+                    .get(records.len() * 2 / 3)
+                    .ok_or_else(|| LabError::value("the write-ahead log is empty"))?
+                    .start
+                    - 8;
+                // A segment is preallocated: its unwritten end is zeros.
+                bytes[cut..].fill(0);
+                Ok(())
+            })
+        },
+        settled: settled::crash_loops,
+    },
+    Fault {
+        name: "wal-missing",
+        what: "the write-ahead log is missing, but the database exists",
+        apply: |_, node| {
+            node.stop_etcd()?;
+            let wal = node.data_dir().join("member/wal");
+            fs::remove_dir_all(&wal).map_err(LabError::file("remove", &wal))?;
+            node.start_etcd()
+        },
+        settled: settled::crash_loops,
+    },
+];
+
 /// The node's newest segment, on the host.
-pub(super) fn newest_segment(node: &Node) -> Result<PathBuf> {
+fn newest_segment(node: &Node) -> Result<PathBuf> {
     let folder = node.data_dir().join("member/wal");
     fs::read_dir(&folder)
         .map_err(LabError::file("read", &folder))?
@@ -24,7 +80,7 @@ pub(super) fn newest_segment(node: &Node) -> Result<PathBuf> {
 }
 
 /// Where the records lie in a segment, without their length fields and padding.
-pub(super) fn records(bytes: &[u8]) -> Vec<Range<usize>> {
+fn records(bytes: &[u8]) -> Vec<Range<usize>> {
     const LENGTH: u64 = 0x00FF_FFFF_FFFF_FFFF;
     let mut found = Vec::new();
     let mut at = 0;

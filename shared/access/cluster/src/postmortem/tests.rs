@@ -31,21 +31,9 @@ fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
     };
     let data_dir = format!("--data-dir={}", data_dir.display());
     let process = ProcessObservation {
-        kind: ProcessKind::LocalProcess,
-        name: "etcd".to_owned(),
-        id: None,
         seen_on: "this machine".to_owned(),
-        node: None,
-        image: None,
-        state,
         state_text: "failed".to_owned(),
         exit_code: Some(2),
-        oom_killed: false,
-        restart_count: None,
-        started_at: None,
-        finished_at: None,
-        error: None,
-        restart_policy: None,
         config: EtcdConfig::from_command(["etcd", "--name=etcd-n1", &data_dir], []),
         log: Probe::answered(
             LogTail {
@@ -54,23 +42,12 @@ fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
             },
             std::time::Duration::ZERO,
         ),
-        pod: None,
-        setup: model::ProcessSetup::default(),
-        host: None,
+        ..ProcessObservation::new(ProcessKind::LocalProcess, "etcd".to_owned(), state)
     };
     assess(Observation {
         schema: OBSERVATION_SCHEMA.to_owned(),
         taken_at: Timestamp::now(),
-        access: AccessReport {
-            via: Via::Local,
-            distribution: None,
-            source: "this machine".to_owned(),
-            flags: Vec::new(),
-            from_cache: None,
-            notes: Vec::new(),
-            without_process: Vec::new(),
-            failed_logins: Vec::new(),
-        },
+        access: AccessReport::new(Via::Local, "this machine".to_owned()),
         cluster_id: None,
         list_source: ListSource::Configuration,
         members: vec![MemberObservation {

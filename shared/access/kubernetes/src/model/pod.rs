@@ -163,13 +163,10 @@ pub(crate) fn etcd_pod_with_container(pod: &Pod, container: &Container) -> Optio
     let running = container_state.and_then(|s| s.running.as_ref());
     let node_description = spec.node_name.as_ref().map(|node| format!("node {node}"));
     let process = ProcessObservation {
-        kind: ProcessKind::Pod,
-        name: format!("{namespace}/{name}"),
         id: etcd_status.and_then(|s| s.container_id.clone()),
         seen_on: node_description.unwrap_or_default(),
         node: spec.node_name.clone(),
         image: container.image.clone(),
-        state,
         state_text,
         exit_code: termination.map(|terminated| i64::from(terminated.exit_code)),
         oom_killed: termination
@@ -180,13 +177,12 @@ pub(crate) fn etcd_pod_with_container(pod: &Pod, container: &Container) -> Optio
         error: waiting.and_then(|w| w.message.clone()),
         restart_policy: spec.restart_policy.clone(),
         config,
-        log: Probe::NotTried,
-        host: None,
         pod: Some(pod_facts(pod, etcd_status)),
         setup: model::ProcessSetup {
             limits: limits(container),
             ..Default::default()
         },
+        ..ProcessObservation::new(ProcessKind::Pod, format!("{namespace}/{name}"), state)
     };
     Some(EtcdPod {
         process,

@@ -135,14 +135,10 @@ impl Opener {
         };
         Access {
             report: AccessReport {
-                via: self.via,
-                distribution: None,
-                source,
                 flags: self.settings.flags.clone(),
                 from_cache,
                 notes: self.notes.clone(),
-                without_process: Vec::new(),
-                failed_logins: Vec::new(),
+                ..AccessReport::new(self.via, source)
             },
             cache_keys,
             seeds,

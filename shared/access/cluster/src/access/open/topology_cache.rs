@@ -228,16 +228,7 @@ mod tests {
         Observation {
             schema: OBSERVATION_SCHEMA.to_owned(),
             taken_at: Timestamp::now(),
-            access: AccessReport {
-                via: Via::Endpoints,
-                distribution: None,
-                source: String::new(),
-                flags: Vec::new(),
-                from_cache: None,
-                notes: Vec::new(),
-                without_process: Vec::new(),
-                failed_logins: Vec::new(),
-            },
+            access: AccessReport::new(Via::Endpoints, String::new()),
             cluster_id: Some(ClusterId(id)),
             list_source: ListSource::default(),
             members: vec![MemberObservation {

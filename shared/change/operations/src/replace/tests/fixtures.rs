@@ -99,16 +99,7 @@ fn observation(members: Vec<MemberObservation>) -> Observation {
     Observation {
         schema: OBSERVATION_SCHEMA.to_owned(),
         taken_at: Timestamp::UNIX_EPOCH,
-        access: AccessReport {
-            via: Via::Docker,
-            distribution: None,
-            source: "test".to_owned(),
-            flags: Vec::new(),
-            from_cache: None,
-            notes: Vec::new(),
-            without_process: Vec::new(),
-            failed_logins: Vec::new(),
-        },
+        access: AccessReport::new(Via::Docker, "test".to_owned()),
         cluster_id: Some(CLUSTER),
         list_source: ListSource::Linearizable {
             member: "etcd-n1".to_owned(),

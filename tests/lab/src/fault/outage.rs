@@ -1,32 +1,53 @@
 // SPDX-License-Identifier: Apache-2.0
 
+//! Faults that make members unreachable.
+
+use super::change::drop_packets;
 use super::fault_type::Fault;
 use super::settled;
 use crate::error::{LabError, Result};
 use crate::lab_type::Lab;
-use crate::node::Node;
+use crate::node::{Node, ip};
 use crate::wait::{self, PATIENCE, at_once};
 
-pub(super) const ONE: Fault = Fault {
-    name: "one-down",
-    what: "the member is stopped",
-    apply: |lab, node| stop(lab, node, 1),
-    settled: settled::does_not_answer,
-};
-
-pub(super) const TWO: Fault = Fault {
-    name: "two-down",
-    what: "the member and the next one are stopped",
-    apply: |lab, node| stop(lab, node, 2),
-    settled: |lab, node| quorum_is_missed(lab, node, 2),
-};
-
-pub(super) const THREE: Fault = Fault {
-    name: "three-down",
-    what: "the member and the next two are stopped",
-    apply: |lab, node| stop(lab, node, 3),
-    settled: |lab, node| quorum_is_missed(lab, node, 3),
-};
+pub(super) const FAULTS: &[Fault] = &[
+    Fault {
+        name: "node-link-down",
+        what: "the node's network link is down",
+        apply: |_, node| ip(&["link", "set", &node.cable, "down"]),
+        settled: settled::does_not_answer,
+    },
+    Fault {
+        name: "node-drop",
+        what: "all packets to and from the node are silently dropped",
+        apply: |_, node| drop_packets(node, &[&["INPUT", "-i", "eth0"], &["OUTPUT", "-o", "eth0"]]),
+        settled: settled::does_not_answer,
+    },
+    Fault {
+        name: "process-paused",
+        what: "the etcd container is paused: its ports accept connections but do not respond",
+        apply: |_, node| node.pause_etcd(),
+        settled: settled::does_not_answer,
+    },
+    Fault {
+        name: "one-down",
+        what: "the member is stopped",
+        apply: |lab, node| stop(lab, node, 1),
+        settled: settled::does_not_answer,
+    },
+    Fault {
+        name: "two-down",
+        what: "the member and the next one are stopped",
+        apply: |lab, node| stop(lab, node, 2),
+        settled: |lab, node| quorum_is_missed(lab, node, 2),
+    },
+    Fault {
+        name: "three-down",
+        what: "the member and the next two are stopped",
+        apply: |lab, node| stop(lab, node, 3),
+        settled: |lab, node| quorum_is_missed(lab, node, 3),
+    },
+];
 
 fn stop(lab: &Lab, node: &Node, count: usize) -> Result<()> {
     let members = lab.members();
