@@ -174,9 +174,7 @@ fn place(path: &Path, content: &[u8], mode: u32) -> Result<(), ShownError> {
 
 fn copy_program(from: &Path, bin: &Path, name: &str, printer: Printer) -> Result<(), ShownError> {
     let source = from.join(name);
-    let content = fs::read(&source).map_err(|error| {
-        ShownError::failed(format!("\"{}\" cannot be read", source.display())).caused_by(error)
-    })?;
+    let content = fs::read(&source).map_err(lab::LabError::file("read", &source))?;
     let path = bin.join(name);
     place(&path, &content, 0o755)?;
     printer.data(&path.display().to_string());

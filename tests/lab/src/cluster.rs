@@ -81,11 +81,10 @@ impl Lab {
         wait::until("a long pause between two starts", PATIENCE, || {
             let state = self.container_state(node);
             let state = state.map_err(|error| error.to_string())?;
-            if state.restart_count >= RESTARTS && state.status == "restarting" {
-                Ok(())
-            } else {
-                Err(format!("{state:?}"))
-            }
+            wait::require(
+                state.restart_count >= RESTARTS && state.status == "restarting",
+                format!("{state:?}"),
+            )
         })
     }
 
@@ -97,7 +96,7 @@ impl Lab {
     pub fn hashes(&self) -> Result<Vec<u64>> {
         let ask = |words: &[&str]| -> std::result::Result<Value, String> {
             let run = self.ctl().on(self.members()).args(["-w", "json"]);
-            let text = run.args(words).ok().map_err(|error| error.to_string())?;
+            let text = run.args(words).ok()?;
             serde_json::from_str(&text).map_err(|error| format!("{error}: {text}"))
         };
         wait::until("the hashes of all members", PATIENCE, || {

@@ -119,3 +119,10 @@ impl Explain for LabError {
         }
     }
 }
+
+/// Lets a wait report an error as the last state that it saw.
+impl From<LabError> for String {
+    fn from(error: LabError) -> Self {
+        error.to_string()
+    }
+}

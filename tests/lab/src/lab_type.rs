@@ -12,6 +12,7 @@ use crate::etcd::{
     ContainerState, EtcdContainer, EtcdCtl, Golden, Image, Member, Pki, initial_cluster,
 };
 use crate::fault::{self, Fault};
+use crate::files;
 use crate::kubeadm;
 use crate::node::{Kind, Network, Node, SshAccess};
 use crate::run::{Done, Run};
@@ -54,13 +55,7 @@ impl Lab {
                     state: path,
                 });
             }
-            Err(source) => {
-                return Err(LabError::File {
-                    action: "read",
-                    path,
-                    source,
-                });
-            }
+            Err(source) => return Err(LabError::file("read", path)(source)),
         };
         let state: State = serde_json::from_str(&text)
             .map_err(|error| LabError::value(format!("\"{}\": {error}", path.display())))?;
@@ -295,7 +290,7 @@ impl Lab {
             &format!("https://{}:", node.address),
         );
         let path = self.folder().join(format!("kubeconfig-{}", node.name));
-        fs::write(&path, text).map_err(LabError::file("write", &path))?;
+        files::write(&path, text)?;
         Ok(path)
     }
 
@@ -402,10 +397,8 @@ impl Lab {
                 node.docker(["unpause", id]).try_it();
             }
             let remove = node.docker(["rm", "--force", "--volumes"]);
-            match remove.args(all.split_whitespace()).ok() {
-                Ok(_) => Ok(()),
-                Err(error) => Err(error.to_string()),
-            }
+            remove.args(all.split_whitespace()).ok()?;
+            Ok(())
         })?;
         fault::take_away(node)
     }

@@ -22,6 +22,7 @@ mod driver;
 mod error;
 mod etcd;
 pub mod fault;
+mod files;
 mod fixture;
 // Its `main` is for cargo to call.
 #[allow(dead_code)]
@@ -52,7 +53,7 @@ mod writers;
 pub use built::built;
 pub use driver::*;
 pub use error::{LabError, Result};
-pub use etcd::{ContainerState, EtcdSpec, Image, Member, foreign_ca};
+pub use etcd::{ContainerState, EtcdSpec, Image, Member, foreign_ca, initial_cluster};
 pub use killer::Killer;
 pub use kubeadm::{KubeletEndpoint, pause_tar};
 pub use lab_type::Lab;

@@ -2,10 +2,11 @@
 
 //! One at a time, across processes.
 
-use std::fs::{File, TryLockError, create_dir_all};
+use std::fs::{File, TryLockError};
 use std::path::Path;
 
 use crate::error::{LabError, Result};
+use crate::files;
 
 /// Holds an exclusive lock on `path` (made if need be) until dropped.
 #[derive(Debug)]
@@ -19,9 +20,7 @@ impl FileLock {
     /// # Errors
     /// When the file cannot be made or locked.
     pub fn take(path: &Path) -> Result<Self> {
-        if let Some(parent) = path.parent() {
-            create_dir_all(parent).map_err(LabError::file("create", parent))?;
-        }
+        files::create_parent(path)?;
         let file = File::create(path).map_err(LabError::file("write", path))?;
         file.lock().map_err(LabError::file("lock", path))?;
         Ok(Self { file })

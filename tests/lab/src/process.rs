@@ -5,7 +5,8 @@
 use std::fs;
 use std::path::Path;
 
-use crate::error::{LabError, Result};
+use crate::error::Result;
+use crate::files;
 use crate::run::Run;
 
 /// When a process started, in clock ticks since boot (proc(5), stat field 22);
@@ -51,10 +52,10 @@ fn parent(pid: u32) -> Option<u32> {
 /// When the file cannot be written.
 pub fn note(lab: &Path, label: &str, pid: u32) -> Result<()> {
     let folder = lab.join("pids");
-    fs::create_dir_all(&folder).map_err(LabError::file("create", &folder))?;
+    files::create_dir(&folder)?;
     let path = folder.join(label);
     let start = started_at(pid).unwrap_or_default();
-    fs::write(&path, format!("{pid} {start}\n")).map_err(LabError::file("write", &path))
+    files::write(&path, format!("{pid} {start}\n"))
 }
 
 /// The id of a noted process, if it is still the same one and alive.

@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use crate::error::{LabError, Result};
+use crate::error::Result;
+use crate::files;
 use crate::lab_type::Lab;
 use crate::lock::FileLock;
 use crate::setup::say;
@@ -79,7 +80,7 @@ impl Lab {
                 Self::up(spec)?
             }
         };
-        fs::write(&ready_marker, "").map_err(LabError::file("write", &ready_marker))?;
+        files::write(&ready_marker, "")?;
         Ok(SharedLab {
             lab,
             clean_marker,

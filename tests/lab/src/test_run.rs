@@ -7,6 +7,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use crate::error::{LabError, Result};
+use crate::files;
 use crate::lock::FileLock;
 use crate::process;
 use crate::run::Run;
@@ -50,7 +51,7 @@ impl TestRun {
             let _ = fs::remove_dir_all(&directory);
             fs::create_dir(&directory).map_err(LabError::file("create", &directory))?;
             fill(&directory);
-            fs::write(&done, "").map_err(LabError::file("write", &done))?;
+            files::write(&done, "")?;
         }
         Ok(directory)
     }

@@ -7,6 +7,7 @@ use std::time::Instant;
 use crate::api::{Api, ApiServer};
 use crate::error::{LabError, Result};
 use crate::etcd::{CertificateFor, Golden, Pki, image_tar, import, seed};
+use crate::files;
 use crate::kubeadm::{self, ControlPlane};
 use crate::lab_type::{Lab, State};
 use crate::node::{Kind, Network, Node, SshKeys, boot, prepare, storage_driver};
@@ -55,8 +56,7 @@ impl Lab {
             spec.network,
             &cache_root().join("locks/network"),
         )?;
-        let bridge = folder.join("bridge");
-        fs::write(&bridge, network.bridge()).map_err(LabError::file("write", &bridge))?;
+        files::write(folder.join("bridge"), network.bridge())?;
         let nodes: Vec<Node> = (0..spec.nodes).map(|i| node(&network, &spec, i)).collect();
         let keys = SshKeys::make(&folder)?;
         keys.write_client_files(&folder, &nodes)?;
@@ -191,7 +191,7 @@ pub(crate) fn api(spec: &LabSpec, network: &Network, nodes: &[Node]) -> Result<A
 /// Makes the lab's folder; two processes never take the same.
 fn claim(folder: &Path, spec: &LabSpec) -> Result<()> {
     use std::os::unix::fs::DirBuilderExt as _;
-    fs::create_dir_all(&spec.root).map_err(LabError::file("create", &spec.root))?;
+    files::create_dir(&spec.root)?;
     match fs::DirBuilder::new().mode(0o711).create(folder) {
         Ok(()) => {}
         Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {
@@ -210,15 +210,14 @@ fn claim(folder: &Path, spec: &LabSpec) -> Result<()> {
         }
     }
     // Lets the teardown know the folder for a lab's before there is a state.
-    let mark = folder.join("unfinished");
-    fs::write(&mark, &spec.name).map_err(LabError::file("write", &mark))
+    files::write(folder.join("unfinished"), &spec.name)
 }
 
 fn save(state: &State) -> Result<()> {
     let path = state.spec.folder().join("lab.json");
     let text = serde_json::to_string_pretty(state)
         .map_err(|error| LabError::value(format!("the lab's state: {error}")))?;
-    fs::write(&path, text).map_err(LabError::file("write", &path))
+    files::write(&path, text)
 }
 
 /// Gives a node its certificates where RKE puts them, with RKE's names in them.

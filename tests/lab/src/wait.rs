@@ -74,3 +74,8 @@ pub fn at_once<T: Sync, R: Send>(
             .collect()
     })
 }
+
+/// Ends a wait if `is_met`, and reports what was seen otherwise.
+pub(crate) fn require(is_met: bool, seen: impl Into<String>) -> Result<(), String> {
+    if is_met { Ok(()) } else { Err(seen.into()) }
+}

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use base::error::ShownError;
-use lab::{Lab, Node};
+use lab::{Lab, Node, initial_cluster};
 use serde_json::Value;
 
 use super::recover::RecoveryTimes;
@@ -38,23 +38,24 @@ pub fn replace(lab: &Lab) -> Result<(), ShownError> {
     node.docker(["update", "--restart=no", "etcd"]).ok()?;
     node.docker(["stop", "etcd"]).ok()?;
     etcdctl(lab, &survivors, &["member", "remove", &id])?;
-    let member = node.data_dir().join("member");
-    let aside = node.data_dir().join("member.by-hand");
-    std::fs::rename(&member, &aside)
-        .map_err(|error| ShownError::failed("cannot set the data aside").caused_by(error))?;
-    let peer = format!("--peer-urls={}", node.peer_url());
-    let add = ["member", "add", &name, "--learner", &peer];
-    until(|| etcdctl(lab, &survivors, &add))?;
-
-    node.docker(["rename", "etcd", "etcd-before-by-hand"])
-        .ok()?;
-    node.docker(run_again(&text, lab.members())?).ok()?;
-    let new = until(|| member_id(lab, first, &name))?;
-    until(|| etcdctl(lab, &survivors, &["member", "promote", &new]))?;
+    rename(node, "member", "member.by-hand")?;
+    join(lab, &survivors, node, run_again(&text, lab.members())?)?;
     let all: Vec<&Node> = lab.members().iter().collect();
     until(|| etcdctl(lab, &all, &["endpoint", "health"]))?;
     etcdctl(lab, &all, &["endpoint", "hashkv"])?;
     Ok(())
+}
+
+/// Adds the node as a learner, starts it with the docker arguments `run`, and promotes it.
+fn join(lab: &Lab, voters: &[&Node], node: &Node, run: Vec<String>) -> Result<(), ShownError> {
+    let (name, peer) = (node.member_name(), node.peer_url());
+    let add = ["member", "add", &name, "--learner", "--peer-urls", &peer];
+    until(|| etcdctl(lab, voters, &add))?;
+    node.docker(["rename", "etcd", "etcd-before-by-hand"])
+        .ok()?;
+    node.docker(run).ok()?;
+    let id = until(|| member_id(lab, voters[0], &name))?;
+    until(|| etcdctl(lab, voters, &["member", "promote", &id])).map(drop)
 }
 
 fn rename(node: &Node, from: &str, to: &str) -> Result<(), ShownError> {
@@ -101,7 +102,7 @@ pub(super) fn restore(lab: &Lab) -> Result<Duration, ShownError> {
             "--name",
             &first.member_name(),
             "--initial-cluster",
-            &peer_list(&lab.members()[..1]),
+            &initial_cluster(&lab.members()[..1]),
         ])
         .args(["--initial-advertise-peer-urls", &first.peer_url()]);
     done(&mut restore)?;
@@ -116,45 +117,13 @@ pub(super) fn recover(lab: &Lab) -> Result<RecoveryTimes, ShownError> {
     let (first, began) = (lab.node(0), Instant::now());
     let writable = restore(lab)?;
     for node in &lab.members()[1..] {
-        let name = node.member_name();
-        until(|| {
-            etcdctl(
-                lab,
-                &[first],
-                &[
-                    "member",
-                    "add",
-                    &name,
-                    "--learner",
-                    "--peer-urls",
-                    &node.peer_url(),
-                ],
-            )
-        })?;
         let inspect = node.docker(["inspect", "etcd"]).ok()?;
-        node.docker(["rename", "etcd", "etcd-before-by-hand"])
-            .ok()?;
-        node.docker(run_again(&inspect, &lab.members()[..=node.index])?)
-            .ok()?;
-        let id = until(|| member_id(lab, first, &name))?;
-        until(|| etcdctl(lab, &[first], &["member", "promote", &id]))?;
+        let run = run_again(&inspect, &lab.members()[..=node.index])?;
+        join(lab, &[first], node, run)?;
         until(|| etcdctl(lab, &[node], &["endpoint", "health"]))?;
     }
     let total = began.elapsed();
     Ok(RecoveryTimes { writable, total })
-}
-
-/// `--initial-cluster` of a lab.
-pub fn initial_cluster(lab: &Lab) -> String {
-    peer_list(lab.members())
-}
-
-fn peer_list(members: &[Node]) -> String {
-    members
-        .iter()
-        .map(|node| format!("{}={}", node.member_name(), node.peer_url()))
-        .collect::<Vec<_>>()
-        .join(",")
 }
 
 /// `docker run` with what the inspect has, joining the cluster that is there.
@@ -182,7 +151,7 @@ fn run_again(inspect: &str, members: &[Node]) -> Result<Vec<String>, ShownError>
         words.push(match word.split_once('=') {
             Some(("--initial-cluster-state", _)) => "--initial-cluster-state=existing".to_owned(),
             Some(("--initial-cluster", _)) => {
-                format!("--initial-cluster={}", peer_list(members))
+                format!("--initial-cluster={}", initial_cluster(members))
             }
             _ => word,
         });
@@ -192,28 +161,16 @@ fn run_again(inspect: &str, members: &[Node]) -> Result<Vec<String>, ShownError>
 
 /// The id of the member of this name, or of the one that has not started yet.
 fn member_id(lab: &Lab, asked: &Node, name: &str) -> Result<String, ShownError> {
-    let list = etcdctl(lab, &[asked], &["member", "list"])?;
-    list.lines()
-        .map(|line| line.split(", ").collect::<Vec<_>>())
-        .find(|fields| fields.get(2) == Some(&name))
-        .and_then(|fields| fields.first().map(|id| (*id).to_owned()))
+    let members = lab.member_list(asked.index)?;
+    let member = members.iter().find(|member| member.name == name);
+    member
+        .map(lab::Member::hex)
         .ok_or_else(|| ShownError::failed(format!("there is no member {name:?}")))
 }
 
 fn etcdctl(lab: &Lab, on: &[&Node], words: &[&str]) -> Result<String, ShownError> {
-    let endpoints: Vec<String> = on.iter().map(|node| node.client_url()).collect();
-    let mut command = Command::new(&lab.binaries().etcdctl);
-    command
-        .env("ETCDCTL_API", "3")
-        .arg(format!("--endpoints={}", endpoints.join(",")))
-        .arg("--cacert")
-        .arg(lab.ca())
-        .arg("--cert")
-        .arg(lab.client_cert())
-        .arg("--key")
-        .arg(lab.client_key())
-        .args(words);
-    done(&mut command)
+    let etcdctl = lab.etcdctl_on(on.iter().copied()).within(PATIENCE);
+    Ok(etcdctl.args(words).ok()?)
 }
 
 /// Runs a command to its end; returns what it said.

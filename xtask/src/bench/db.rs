@@ -119,11 +119,7 @@ impl BenchDb {
         for aim in &missed {
             printer.warning(&format!("missed: {aim}"));
         }
-        Ok(if missed.is_empty() || !programs.is_release() {
-            ExitCode::SUCCESS
-        } else {
-            ExitCode::FAILURE
-        })
+        Ok(programs.exit_code(missed.is_empty()))
     }
 }
 

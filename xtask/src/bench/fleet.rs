@@ -38,7 +38,7 @@ struct Cost {
 /// Measures both, and fails if a release build misses a target.
 pub fn run(printer: Printer) -> Result<ExitCode, ShownError> {
     let programs = Programs::built();
-    let health = programs.health()?;
+    let health = programs.plugin("health")?;
     printer.note(&format!(
         "measuring the {} build; this takes several minutes",
         programs.profile
@@ -62,11 +62,7 @@ pub fn run(printer: Printer) -> Result<ExitCode, ShownError> {
     ));
     let met =
         speedup >= MIN_SPEEDUP && many.megabytes < MAX_MEGABYTES && time.max(memory) <= linear;
-    Ok(if met || !programs.is_release() {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    })
+    Ok(programs.exit_code(met))
 }
 
 fn measure(

@@ -51,32 +51,18 @@ impl BenchHealth {
     /// measures start-up and sizes.
     pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
         let programs = Programs::built();
-        printer.note(&format!(
-            "ours is the {} build; load average {}",
-            programs.profile,
-            load_average()
-        ));
+        programs.announce(printer);
         if !programs.is_release() {
             printer.warning("the aims are those of the release build and do not count here");
         }
         let mut is_good = true;
-        let spec = LabSpec::named(format!("bench-{}", std::process::id()))
-            .without_api()
-            .etcd(&self.etcd)?;
-        let etcdctl = lab::setup::EtcdBinaries::of(&spec.etcd.release)?.etcdctl;
+        let etcdctl = lab::setup::EtcdBinaries::of(&self.etcd.parse()?)?.etcdctl;
         if !self.only_startup {
-            let (root, name) = (spec.root.clone(), spec.name.clone());
-            let measured = measure_lab(spec, &self, &programs, printer);
-            Lab::down_by_name(&root, &name)?;
-            is_good &= measured?;
+            let program = programs.plugin("health")?;
+            is_good &= with_lab(&self.etcd, |lab| measure_lab(lab, &self, &program, printer))?;
         }
         is_good &= startup::measure(&programs, &etcdctl, self.runs, printer)?;
-        // The aims are those of the release build; another one's figures are only shown.
-        Ok(if is_good || !programs.is_release() {
-            ExitCode::SUCCESS
-        } else {
-            ExitCode::FAILURE
-        })
+        Ok(programs.exit_code(is_good))
     }
 }
 
@@ -103,26 +89,32 @@ impl Programs {
         self.profile == "release"
     }
 
-    pub(super) fn health(&self) -> Result<PathBuf, ShownError> {
-        let program = self.folder.join("kubectl-etcd_health");
+    pub(super) fn announce(&self, printer: Printer) {
+        let (build, load) = (self.profile, load_average());
+        printer.note(&format!("{build} build; load average {load}"));
+    }
+
+    /// The aims are those of the release build; another one's figures are only shown.
+    pub(super) fn exit_code(&self, is_met: bool) -> ExitCode {
+        ExitCode::from(u8::from(!is_met && self.is_release()))
+    }
+
+    pub(super) fn plugin(&self, name: &str) -> Result<PathBuf, ShownError> {
+        let program = self.folder.join(format!("kubectl-etcd_{name}"));
         if program.is_file() {
             return Ok(program);
         }
-        Err(
-            ShownError::failed(format!("{:?} is not built", program.display()))
-                .with_hint("build it with `cargo build --release -p kubectl-etcd-health`"),
-        )
+        let hint = format!("build it with `cargo build --release -p kubectl-etcd-{name}`");
+        Err(ShownError::failed(format!("{:?} is not built", program.display())).with_hint(hint))
     }
 }
 
 fn measure_lab(
-    spec: LabSpec,
+    lab: Lab,
     bench: &BenchHealth,
-    programs: &Programs,
+    program: &Path,
     printer: Printer,
 ) -> Result<bool, ShownError> {
-    let program = programs.health()?;
-    let lab = Lab::up(spec)?;
     // A cache of its own, so that nothing of the user's is read or written.
     let home = lab.folder().join("bench-home");
     printer.data(&format!(
@@ -131,7 +123,7 @@ fn measure_lab(
         lab.etcd_version(),
         bench.runs
     ));
-    let all = round(&lab, &program, &home, bench.runs);
+    let all = round(&lab, program, &home, bench.runs);
     let slowest_ratio = all.print(printer);
     let is_fast = slowest_ratio <= 1.0;
     printer.data(&format!(
@@ -144,7 +136,7 @@ fn measure_lab(
         "\nOne member silently drops packets (each {} times, in turn)",
         bench.dead_runs
     ));
-    let dead = round(&lab, &program, &home, bench.dead_runs);
+    let dead = round(&lab, program, &home, bench.dead_runs);
     dead.print(printer);
     let ratio = dead.ours.median().as_secs_f64() / DIAL_TIMEOUT.as_secs_f64();
     let is_bounded = ratio <= DEAD_LIMIT;
@@ -171,17 +163,16 @@ fn round(lab: &Lab, program: &Path, home: &Path, runs: u32) -> Round {
     let dial = format!("{}s", DIAL_TIMEOUT.as_secs());
     // The first round fills the page cache and does not count.
     for number in 0..=runs {
-        let mut check = access(Command::new(program), lab);
+        let mut check = access(program, lab, home);
         check
             .args(["-o", "json", "--dial-timeout", &dial])
-            .env("HOME", home)
             .env("XDG_CACHE_HOME", home);
         let took = timed(check);
         if number > 0 {
             ours.add(took);
         }
         for ((_, args), (_, times)) in ETCDCTL.iter().zip(&mut calls) {
-            let mut call = access(Command::new(&lab.binaries().etcdctl), lab);
+            let mut call = access(&lab.binaries().etcdctl, lab, home);
             call.args(["--dial-timeout", &dial])
                 .args(*args)
                 .env("ETCDCTL_API", "3");
@@ -216,24 +207,9 @@ impl Round {
 }
 
 /// Endpoints and certificates of the lab, and nothing from the caller's environment.
-fn access(mut command: Command, lab: &Lab) -> Command {
-    for (name, _) in std::env::vars_os() {
-        let name = name.to_string_lossy().into_owned();
-        if ["ETCDCTL_", "DOCKER_", "KUBE"]
-            .iter()
-            .any(|prefix| name.starts_with(prefix))
-        {
-            command.env_remove(name);
-        }
-    }
-    command
-        .args(["--endpoints", &lab.endpoints()])
-        .arg("--cacert")
-        .arg(lab.ca())
-        .arg("--cert")
-        .arg(lab.client_cert())
-        .arg("--key")
-        .arg(lab.client_key());
+fn access(program: &Path, lab: &Lab, home: &Path) -> Command {
+    let mut command = lab::user_command(program, home);
+    command.args(lab.endpoint_flags());
     command
 }
 
@@ -269,4 +245,17 @@ pub(super) fn compare(ours: Duration, peer: Duration, limit: f64, printer: Print
         met(ratio <= limit)
     ));
     ratio <= limit
+}
+
+/// Runs `work` in a new lab, and removes the lab even if it did not come up.
+pub(super) fn with_lab(
+    etcd: &str,
+    work: impl FnOnce(Lab) -> Result<bool, ShownError>,
+) -> Result<bool, ShownError> {
+    let name = format!("bench-{}", std::process::id());
+    let spec = LabSpec::named(name.clone()).without_api().etcd(etcd)?;
+    let root = spec.root.clone();
+    let result = Lab::up(spec).map_err(ShownError::from).and_then(work);
+    Lab::down_by_name(&root, &name)?;
+    result
 }

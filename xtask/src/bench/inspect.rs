@@ -26,11 +26,8 @@ pub struct BenchInspect {
     runs: usize,
 }
 
-/// One line of the result.
-struct Row {
-    what: String,
-    milliseconds: f64,
-}
+/// One line of the result: what ran, and its milliseconds.
+type Row<'a> = (&'a str, f64);
 
 impl BenchInspect {
     /// Runs it.
@@ -68,36 +65,25 @@ impl BenchInspect {
                 slot.push(timed(words)?);
             }
         }
-        let rows: Vec<Row> = commands
-            .iter()
-            .zip(times)
-            .map(|((what, _), times)| Row {
-                what: (*what).to_owned(),
-                milliseconds: median(times),
-            })
-            .collect();
+        let names = commands.iter().map(|(what, _)| *what);
+        let rows = Vec::from_iter(names.zip(times.into_iter().map(median)));
         printer.data(&format!("one container (median of {} runs)", self.runs));
         table(&rows, printer);
 
         let mut all = vec![own];
         all.extend(containers.names.iter().cloned());
         let times = (0..RUNS_OF_MANY).map(|_| timed(&all));
-        let own = Row {
-            what: "docker-inspect-run".to_owned(),
-            milliseconds: median(times.collect::<Result<_, _>>()?),
-        };
+        let own = median(times.collect::<Result<_, _>>()?);
         let start = Instant::now();
         for name in &containers.names {
             timed(&[runlike.clone(), name.clone()])?;
         }
         let milliseconds = start.elapsed().as_secs_f64() * 1000.0;
         let count = containers.names.len();
-        let many = vec![
-            own,
-            Row {
-                what: format!("runlike, {count} times"),
-                milliseconds,
-            },
+        let repeated = format!("runlike, {count} times");
+        let many = [
+            ("docker-inspect-run", own),
+            (repeated.as_str(), milliseconds),
         ];
         printer.data(&format!(
             "{count} containers (docker-inspect-run: median of {RUNS_OF_MANY} runs)"
@@ -116,10 +102,10 @@ const RUNS_OF_MANY: usize = 5;
 
 const SOCKET: &str = "/var/run/docker.sock";
 
-fn table(rows: &[Row], printer: Printer) {
-    let own = rows.iter().find(|row| row.what == "docker-inspect-run");
-    let own = own.map_or(1.0, |row| row.milliseconds);
-    let rows = rows.iter().map(|Row { what, milliseconds }| {
+fn table(rows: &[Row<'_>], printer: Printer) {
+    let own = rows.iter().find(|row| row.0 == "docker-inspect-run");
+    let own = own.map_or(1.0, |row| row.1);
+    let rows = rows.iter().map(|(what, milliseconds)| {
         let ratio = format!("{:.2} x", milliseconds / own);
         [format!("  {what}"), format!("{milliseconds:.1} ms"), ratio]
     });

@@ -8,7 +8,7 @@ use cli::output::Printer;
 use lab::fault::Fault;
 use lab::{Lab, LabSpec, PATIENCE, Run, until};
 
-use super::health::{Programs, compare, load_average};
+use super::health::{Programs, compare};
 use super::outage::{NO_QUORUM, WORKING, is_within, measure, wait_for_calm, wait_for_no_leader};
 use super::recover::recover;
 use super::times::{Times, line, row, seconds};
@@ -51,11 +51,7 @@ impl BenchKubeadm {
     /// Measures a health check from a kubeconfig, and a replacement and a recovery over ssh.
     pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
         let programs = Programs::built();
-        printer.note(&format!(
-            "measuring the {} build; load average {}",
-            programs.profile,
-            load_average()
-        ));
+        programs.announce(printer);
         let lab = Lab::up(LabSpec::kubeadm(format!("bench-{}", std::process::id())))?;
         let measured = self
             .health(&lab, &programs, printer)
@@ -65,11 +61,7 @@ impl BenchKubeadm {
             .map_err(ShownError::from)
             .and_then(|fast| Ok(outage(&lab, &programs, printer)? && fast));
         lab.down()?;
-        Ok(if measured? || !programs.is_release() {
-            ExitCode::SUCCESS
-        } else {
-            ExitCode::FAILURE
-        })
+        Ok(programs.exit_code(measured?))
     }
 
     fn health(&self, lab: &Lab, programs: &Programs, printer: Printer) -> lab::Result<bool> {

@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use base::error::ShownError;
 use cli::output::Printer;
 use jiff::Timestamp;
-use lab::{Lab, LabSpec, Writers};
+use lab::{Lab, Writers};
 use serde_json::Value;
 
 use super::filler;
-use super::health::{Programs, load_average, met};
+use super::health::{Programs, met, with_lab};
 use super::memory::peak_megabytes;
 use super::replace::{fresh, load};
 
@@ -33,21 +33,13 @@ impl BenchMaintenance {
     /// Saves and defragments the same data with the plugin and with etcdctl.
     pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
         let programs = Programs::built();
-        printer.note(&format!(
-            "measuring the {} build at load average {}",
-            programs.profile,
-            load_average()
-        ));
-        let spec = LabSpec::named(format!("bench-{}", std::process::id()));
-        let spec = spec.without_api().etcd("sid")?;
-        let (root, name) = (spec.root.clone(), spec.name.clone());
-        let is_met = self.measure(spec, &programs.folder.join("kubectl-etcd_replace"), printer);
-        Lab::down_by_name(&root, &name)?;
-        Ok(ExitCode::from(u8::from(!is_met? && programs.is_release())))
+        programs.announce(printer);
+        let plugin = programs.plugin("replace")?;
+        let is_met = with_lab("sid", |lab| self.measure(lab, &plugin, printer));
+        Ok(programs.exit_code(is_met?))
     }
 
-    fn measure(&self, spec: LabSpec, plugin: &Path, printer: Printer) -> Result<bool, ShownError> {
-        let lab = Lab::up(spec)?;
+    fn measure(&self, lab: Lab, plugin: &Path, printer: Printer) -> Result<bool, ShownError> {
         let (filled, home) = (
             lab.folder().join("bench-filled"),
             lab.folder().join("bench-home"),

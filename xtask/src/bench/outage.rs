@@ -9,7 +9,7 @@ use base::error::ShownError;
 use cli::output::Printer;
 use lab::{PATIENCE, Run, ServiceLab, Style, until};
 
-use super::health::{Programs, load_average, met};
+use super::health::{Programs, met};
 use super::times::{Times, line, row, seconds};
 
 const RUNS: u32 = 5;
@@ -22,12 +22,8 @@ pub(super) const NO_QUORUM: &[&str] = &["quorum-lost"];
 /// Measures three systemd members, with two of them stopped and with one dead machine.
 pub fn run(printer: Printer) -> Result<ExitCode, ShownError> {
     let programs = Programs::built();
-    let binary = programs.health()?;
-    printer.note(&format!(
-        "{} build; load average {}",
-        programs.profile,
-        load_average()
-    ));
+    let binary = programs.plugin("health")?;
+    programs.announce(printer);
     let lab = ServiceLab::up("bench", &[Style::Etcdadm; 3])?;
     let health = |flags: &[String]| {
         let mut command = lab::user_command(&binary, &lab.directory().join("home"));
@@ -79,7 +75,7 @@ pub fn run(printer: Printer) -> Result<ExitCode, ShownError> {
         let dead = measure(name, command, &["degraded"], printer)?;
         is_met &= is_within(dead, healthy + DEAD_EXTRA, printer);
     }
-    Ok(ExitCode::from(u8::from(!is_met && programs.is_release())))
+    Ok(programs.exit_code(is_met))
 }
 
 /// Prints the times of a check with JSON output, and returns their median.

@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use cli::output::Printer;
+use lab::Lab;
 use lab::fault::Fault;
-use lab::{Lab, LabSpec};
 
-use super::health::{Programs, compare, load_average, met};
+use super::health::{Programs, compare, met, with_lab};
 use super::memory::peak_megabytes;
 use super::replace::{fresh, load};
 use super::{by_hand, filler};
@@ -34,22 +34,13 @@ impl BenchRecover {
     /// Recovers the same outage with the plugin and with a script.
     pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
         let programs = Programs::built();
-        printer.note(&format!(
-            "measuring the {} build at load average {}",
-            programs.profile,
-            load_average()
-        ));
-        let spec = LabSpec::named(format!("bench-{}", std::process::id()))
-            .without_api()
-            .etcd("3.5.16")?;
-        let (root, name) = (spec.root.clone(), spec.name.clone());
-        let is_met = self.measure(spec, &programs.folder.join("kubectl-etcd_replace"), printer);
-        Lab::down_by_name(&root, &name)?;
-        Ok(ExitCode::from(u8::from(!is_met? && programs.is_release())))
+        programs.announce(printer);
+        let plugin = programs.plugin("replace")?;
+        let is_met = with_lab("3.5.16", |lab| self.measure(lab, &plugin, printer));
+        Ok(programs.exit_code(is_met?))
     }
 
-    fn measure(&self, spec: LabSpec, plugin: &Path, printer: Printer) -> Result<bool, ShownError> {
-        let lab = Lab::up(spec)?;
+    fn measure(&self, lab: Lab, plugin: &Path, printer: Printer) -> Result<bool, ShownError> {
         let filled = lab.folder().join("bench-filled");
         fresh(&filled)?;
         filler::fill(lab.binaries(), &filled, self.megabytes * 1_000_000)

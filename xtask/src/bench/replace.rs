@@ -8,9 +8,9 @@ use base::error::ShownError;
 use base::table::{Align, draw};
 use cli::output::Printer;
 use lab::fault::Fault;
-use lab::{Lab, LabSpec, Node};
+use lab::{Lab, Node};
 
-use super::health::{Programs, load_average, met};
+use super::health::{Programs, met, with_lab};
 use super::{by_hand, filler};
 
 /// Arguments of `bench replace`.
@@ -41,39 +41,19 @@ impl BenchReplace {
     /// then, from the same data, by the commands that a person types.
     pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
         let programs = Programs::built();
-        let program = programs.folder.join("kubectl-etcd_replace");
-        if !program.is_file() {
-            return Err(
-                ShownError::failed(format!("{:?} is not built", program.display()))
-                    .with_hint("build it with `cargo build --release -p kubectl-etcd-replace`"),
-            );
-        }
-        printer.note(&format!(
-            "ours is the {} build; load average {}",
-            programs.profile,
-            load_average()
-        ));
-        let spec = LabSpec::named(format!("bench-{}", std::process::id()))
-            .without_api()
-            .etcd(&self.etcd)?;
-        let (root, name) = (spec.root.clone(), spec.name.clone());
-        let measured = measure(spec, &self, &program, printer);
-        Lab::down_by_name(&root, &name)?;
-        Ok(if measured? || !programs.is_release() {
-            ExitCode::SUCCESS
-        } else {
-            ExitCode::FAILURE
-        })
+        let program = programs.plugin("replace")?;
+        programs.announce(printer);
+        let measured = with_lab(&self.etcd, |lab| measure(lab, &self, &program, printer));
+        Ok(programs.exit_code(measured?))
     }
 }
 
 fn measure(
-    spec: LabSpec,
+    lab: Lab,
     bench: &BenchReplace,
     program: &Path,
     printer: Printer,
 ) -> Result<bool, ShownError> {
-    let lab = Lab::up(spec)?;
     let columns = [8, 10, 10, 8].map(Align::Right);
     printer.data(&format!(
         "{}   (etcd {}, {} members, seconds)",
@@ -135,7 +115,7 @@ pub(super) fn load(lab: &Lab, filled: &Path) -> Result<(), ShownError> {
             .arg(filled.join("member/snap/db"))
             .arg("--skip-hash-check")
             .args(["--name", &node.member_name()])
-            .args(["--initial-cluster", &by_hand::initial_cluster(lab)])
+            .args(["--initial-cluster", &lab::initial_cluster(lab.members())])
             .args(["--initial-cluster-token", "etcd-cluster-1"])
             .args(["--initial-advertise-peer-urls", &node.peer_url()])
             .arg("--data-dir")

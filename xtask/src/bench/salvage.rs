@@ -11,7 +11,7 @@ use cli::output::Printer;
 
 use super::db::{anonymous_kib, lab_etcd};
 use super::filler::fill;
-use super::health::{Programs, load_average};
+use super::health::Programs;
 
 /// How many times as long as `etcdutl defrag` the rebuilding may take.
 const MAX_TIMES: f64 = 3.0;
@@ -51,11 +51,7 @@ impl BenchSalvage {
         let etcdutl = etcdutl.ok_or_else(|| ShownError::failed("there is no etcdutl"))?;
         let programs = Programs::built();
         let plugin = programs.folder.join("kubectl-etcd_replace");
-        printer.note(&format!(
-            "measuring the {} build at load average {}",
-            programs.profile,
-            load_average()
-        ));
+        programs.announce(printer);
         printer.data("| MB | salvage, s | salvage, MB | `etcdutl defrag`, s | times |");
         printer.data("|---|---|---|---|---|");
         let (mut is_met, mut smallest) = (true, None);
@@ -106,7 +102,7 @@ impl BenchSalvage {
                 "missed: at most {MAX_TIMES} times as long as etcdutl, in {MAX_MEGABYTES} MB, and linear in the size"
             ));
         }
-        Ok(ExitCode::from(u8::from(!is_met && programs.is_release())))
+        Ok(programs.exit_code(is_met))
     }
 }
 

@@ -8,7 +8,7 @@ use cli::output::Printer;
 use lab::{ServiceLab, Style};
 
 use super::by_hand::done;
-use super::health::{Programs, load_average, met};
+use super::health::{Programs, compare};
 use super::times::{Times, line, row, seconds};
 
 /// The plugin may take this many times as long as the script.
@@ -60,18 +60,8 @@ impl BenchService {
     /// Replaces a corrupt systemd member over ssh, with the plugin and with a script.
     pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
         let programs = Programs::built();
-        let binary = programs.folder.join("kubectl-etcd_replace");
-        if !binary.is_file() {
-            return Err(
-                ShownError::failed(format!("{:?} is not built", binary.display()))
-                    .with_hint("build it with `cargo build --release -p kubectl-etcd-replace`"),
-            );
-        }
-        printer.note(&format!(
-            "{} build; load average {}",
-            programs.profile,
-            load_average()
-        ));
+        let binary = programs.plugin("replace")?;
+        programs.announce(printer);
         let lab = ServiceLab::up("bench", &[Style::Etcdadm; 3])?;
         for key in 0..self.megabytes {
             lab.etcdctl(0)
@@ -98,16 +88,10 @@ impl BenchService {
                 lab.wait_healthy()?;
             }
         }
-        let ratio = ours.median().div_duration_f64(theirs.median());
         printer.data(&line(["seconds", "median", "min", "max"]));
         printer.data(&row("kubectl etcd-replace", &ours, seconds));
         printer.data(&row("script without checks", &theirs, seconds));
-        printer.data(&format!(
-            "ratio {ratio:.2}; target at most {LIMIT}: {}",
-            met(ratio <= LIMIT)
-        ));
-        Ok(ExitCode::from(u8::from(
-            ratio > LIMIT && programs.is_release(),
-        )))
+        let is_met = compare(ours.median(), theirs.median(), LIMIT, printer);
+        Ok(programs.exit_code(is_met))
     }
 }

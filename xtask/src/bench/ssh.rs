@@ -7,7 +7,7 @@ use base::error::ShownError;
 use cli::output::Printer;
 use lab::{Lab, LabSpec, PATIENCE, until};
 
-use super::health::{Programs, load_average, met};
+use super::health::{Programs, met};
 use super::times::{Times, line, row, seconds};
 
 const RUNS: u32 = 15;
@@ -19,7 +19,7 @@ const DEAD_EXTRA_SECONDS: f64 = 2.5;
 /// Measures a check of three nodes over ssh beside one etcdctl call over ssh, both with sudo.
 pub fn run(printer: Printer) -> Result<ExitCode, ShownError> {
     let programs = Programs::built();
-    let binary = programs.health()?;
+    let binary = programs.plugin("health")?;
     let lab = Lab::shared(LabSpec::named("ssh"))?;
     let (node, bin) = (lab.node(0), lab.ssh().wrapper_folder);
     let health = |destination: &str| {
@@ -53,21 +53,11 @@ pub fn run(printer: Printer) -> Result<ExitCode, ShownError> {
     for round in 0..=RUNS {
         for (name, command, times) in &mut cases {
             let start = Instant::now();
-            let failed = ShownError::failed(format!("`{name}` failed"));
-            match command.output() {
-                Ok(output) if output.status.success() => {
-                    times.add((round > 0).then(|| start.elapsed()))
-                }
-                Ok(output) => return Err(failed.caused_by(String::from_utf8_lossy(&output.stderr))),
-                Err(error) => return Err(failed.caused_by(error)),
-            }
+            super::by_hand::done(command).map_err(|error| error.with_prefix(name))?;
+            times.add((round > 0).then(|| start.elapsed()));
         }
     }
-    printer.note(&format!(
-        "{} build; load average {}",
-        programs.profile,
-        load_average()
-    ));
+    programs.announce(printer);
     printer.data(&line(["seconds", "median", "min", "max"]));
     let [all, one, peer] = cases.map(|(name, _, times)| {
         printer.data(&row(name, &times, seconds));
@@ -106,7 +96,5 @@ pub fn run(printer: Printer) -> Result<ExitCode, ShownError> {
     let limit = all + DEAD_EXTRA_SECONDS;
     let is_prompt = dead.median().as_secs_f64() <= limit;
     printer.data(&format!("target {limit:.2} s: {}", met(is_prompt)));
-    Ok(ExitCode::from(u8::from(
-        !(is_met && is_prompt) && programs.is_release(),
-    )))
+    Ok(programs.exit_code(is_met && is_prompt))
 }

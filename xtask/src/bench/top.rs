@@ -16,7 +16,7 @@ use lab::setup::EtcdRelease;
 use tokio::runtime::Runtime;
 
 use super::db::lab_etcd;
-use super::health::{Programs, load_average, met};
+use super::health::{Programs, met};
 use super::memory::peak_megabytes_with;
 
 type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
@@ -43,15 +43,11 @@ struct Cost {
 impl BenchTop {
     pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
         let programs = Programs::built();
-        printer.note(&format!(
-            "measuring the {} build at load average {}",
-            programs.profile,
-            load_average()
-        ));
+        programs.announce(printer);
         let is_met = self
-            .measure(&programs.health()?, printer)
+            .measure(&programs.plugin("health")?, printer)
             .map_err(|error| ShownError::failed("the measurement failed").caused_by(error))?;
-        Ok(ExitCode::from(u8::from(!is_met && programs.is_release())))
+        Ok(programs.exit_code(is_met))
     }
 
     fn measure(&self, plugin: &Path, printer: Printer) -> Outcome<bool> {

@@ -11,7 +11,7 @@ use base::table::draw;
 use cli::output::Printer;
 use lab::{Lab, LabSpec, LinkSpeed, PATIENCE, ServiceLab, SlowLink, Style, until};
 
-use super::health::{Programs, load_average};
+use super::health::Programs;
 
 const PEER: &str = "ssh n1 sudo etcdctl --cacert /etc/etcd/pki/ca.pem --cert /etc/etcd/pki/member.pem \
     --key /etc/etcd/pki/member-key.pem endpoint status --cluster";
@@ -50,11 +50,7 @@ struct Table {
 impl BenchVpn {
     pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
         let programs = Programs::built();
-        printer.note(&format!(
-            "{} build; load average {}",
-            programs.profile,
-            load_average()
-        ));
+        programs.announce(printer);
         let header = ["", "no delay", "MB", "VPN", "MB", "units", "target"];
         printer.data(&draw(&COLUMNS, 0, [header]));
         let table = |link, path: String, home| Table {

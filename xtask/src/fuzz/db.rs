@@ -95,11 +95,7 @@ impl FuzzDb {
                 printer.note(&format!("saved {kept} inputs in {}", run.seeds.display()));
             }
         }
-        Ok(if is_good {
-            ExitCode::SUCCESS
-        } else {
-            ExitCode::FAILURE
-        })
+        Ok(ExitCode::from(u8::from(!is_good)))
     }
 }
 

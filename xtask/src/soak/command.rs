@@ -46,11 +46,7 @@ impl Soak {
             lines.push([entry.name.into(), format!("{minutes:.1} min   {result}")]);
         }
         printer.data(&draw(&[Align::Left(22), Align::Right(19)], 1, lines));
-        Ok(if is_good {
-            ExitCode::SUCCESS
-        } else {
-            ExitCode::FAILURE
-        })
+        Ok(ExitCode::from(u8::from(!is_good)))
     }
 }
 

@@ -241,10 +241,10 @@ impl EtcdClient {
             ALARM_CORRUPT => AlarmKind::Corrupt,
             _ => AlarmKind::Other,
         };
-        let alarms = response.alarms.iter().map(|a| Alarm {
-            member_id: MemberId(a.member_id),
-            kind: kind(a.alarm),
-        });
+        let alarms = response
+            .alarms
+            .iter()
+            .map(|a| Alarm::new(MemberId(a.member_id), kind(a.alarm)));
         Ok(alarms.collect())
     }
 

@@ -65,10 +65,7 @@ mod tests {
                 "memberID:3 alarm:CORRUPT ",
             ],
         );
-        let alarm = |id, kind| Alarm {
-            member_id: MemberId(id),
-            kind,
-        };
+        let alarm = |id, kind| Alarm::new(MemberId(id), kind);
         let wanted = vec![
             alarm(10_501_334_649_042_878_790, AlarmKind::NoSpace),
             alarm(3, AlarmKind::Corrupt),

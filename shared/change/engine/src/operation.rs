@@ -65,7 +65,10 @@ pub trait Step<O> {
         false
     }
 
-    fn is_done(&self, operation: &O) -> bool;
+    /// By default, a resumed run repeats the step.
+    fn is_done(&self, _operation: &O) -> bool {
+        false
+    }
 
     /// Describes the step for the plan. Only called for a step that is not done.
     fn describe(&self, operation: &O) -> StepText;

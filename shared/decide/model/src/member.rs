@@ -193,6 +193,13 @@ pub struct Alarm {
     pub kind: AlarmKind,
 }
 
+impl Alarm {
+    /// An alarm that this member has raised.
+    pub fn new(member_id: MemberId, kind: AlarmKind) -> Self {
+        Self { member_id, kind }
+    }
+}
+
 /// Alarm kinds (etcdserverpb.AlarmType).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]

@@ -10,8 +10,7 @@ use std::io::{self, BufWriter, Write as _};
 use std::path::Path;
 
 use cli::system::create_private_dir;
-use etcd_files::format::messages::Alarm as AlarmRequest;
-use etcd_files::format::messages::ENTRY_NORMAL;
+use etcd_files::format::messages::{Alarm as AlarmRequest, ENTRY_NORMAL};
 use etcd_files::format::{
     ConfChange, ENTRY_CONF_CHANGE, FullEntry, Metadata, ReadAheadBuffer, RecordKind, Revision,
     SnapshotRecord, State, encode_frame,

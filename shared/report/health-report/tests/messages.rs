@@ -240,10 +240,7 @@ fn force_new_cluster(member: &mut MemberObservation) {
 fn with_alarm(mut observation: Observation, kind: AlarmKind) -> Observation {
     for member in &mut observation.members {
         if let Probe::Answered { value, .. } = &mut member.status {
-            member.alarms = answered(vec![Alarm {
-                member_id: id(1),
-                kind,
-            }]);
+            member.alarms = answered(vec![Alarm::new(id(1), kind)]);
             if kind == AlarmKind::NoSpace {
                 (value.db_size_bytes, value.db_size_in_use_bytes) = (2 << 30, 2000 << 20);
             }

@@ -10,8 +10,7 @@ use std::path::{Path, PathBuf};
 use archive::{Stream, Visitor};
 use base::error::{Explain as _, ShownError};
 use diagnosis::saved::EtcdctlOutput;
-use etcd_logs::Section;
-use etcd_logs::{LogError, LogFile, SavedLogs, Verdict, catalogue, sanitize};
+use etcd_logs::{LogError, LogFile, SavedLogs, Section, Verdict, catalogue, sanitize};
 
 use crate::etcdctl;
 use crate::layouts::{BundleFileKind, SEARCHED_PATHS_HINT, classify, classify_contents, platform};

@@ -6,8 +6,7 @@
 //! openshift/must-gather, `inspect/pod.go` in openshift/oc, `collectors.go` in
 //! siderolabs/go-talos-support, and `etcd.py`, `crio.py` and `plugins/__init__.py` in sosreport/sos.
 
-use etcd_logs::Platform;
-use etcd_logs::Section;
+use etcd_logs::{Platform, Section};
 use memchr::memmem;
 
 use crate::etcdctl::may_be_etcdctl_output;

@@ -16,8 +16,7 @@ use etcd_files::format::{
 use etcd_files::{FileSource, Source as _};
 
 use crate::metadata::Metadata;
-use crate::report::Report;
-use crate::report::{Cause, Conclusion};
+use crate::report::{Cause, Conclusion, Report};
 use crate::revisions;
 use crate::tally::Tally;
 

@@ -4,8 +4,9 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
-use crate::error::{LabError, Result};
+use crate::error::Result;
 use crate::etcd::{CertificateFor, Pki};
+use crate::files;
 use crate::node::Node;
 use crate::process;
 use crate::run::Run;
@@ -54,7 +55,7 @@ impl ApiServer {
         });
         let path = kubeconfig(&self.lab);
         // JSON is YAML; no second writer needed.
-        fs::write(&path, format!("{config:#}\n")).map_err(LabError::file("write", &path))
+        files::write(&path, format!("{config:#}\n"))
     }
 
     pub(crate) fn url(&self) -> String {
@@ -64,7 +65,7 @@ impl ApiServer {
     /// Starts it on the etcd of these nodes.
     pub(crate) fn start(&self, pki: &Pki, members: &[Node]) -> Result<()> {
         let folder = self.lab.join("api");
-        fs::create_dir_all(&folder).map_err(LabError::file("create", &folder))?;
+        files::create_dir(&folder)?;
         let servers: Vec<String> = members.iter().map(Node::client_url).collect();
         let file = |path: PathBuf| path.display().to_string();
         let flags = [
@@ -132,8 +133,7 @@ impl ApiServer {
             let done = self
                 .kubectl()
                 .args(["--request-timeout=3s", "get", "--raw", "/readyz"])
-                .done()
-                .map_err(|error| error.to_string())?;
+                .done()?;
             if done.success {
                 return Ok(());
             }

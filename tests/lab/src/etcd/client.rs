@@ -116,13 +116,8 @@ impl EtcdCtl {
             let done = ask()
                 .arg(format!("--command-timeout={seconds}s"))
                 .arg(format!("--dial-timeout={}s", seconds - 1))
-                .done()
-                .map_err(|error| error.to_string())?;
-            if done.success {
-                Ok(())
-            } else {
-                Err(format!("{}{}", done.stdout, done.stderr))
-            }
+                .done()?;
+            wait::require(done.success, format!("{}{}", done.stdout, done.stderr))
         })
     }
 

@@ -143,7 +143,7 @@ impl EtcdContainer {
 }
 
 /// The value of `--initial-cluster` for these members.
-pub(crate) fn initial_cluster(members: &[Node]) -> String {
+pub fn initial_cluster(members: &[Node]) -> String {
     members
         .iter()
         .map(|node| format!("{}={}", node.member_name(), node.peer_url()))

@@ -3,7 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::error::{LabError, Result};
+use crate::error::Result;
+use crate::files;
 use crate::node::Node;
 use crate::run::Run;
 
@@ -29,18 +30,16 @@ impl Golden {
     /// Takes the state of a node.
     pub(crate) fn take(&self, node: &Node) -> Result<()> {
         let folder = self.folder.join(&node.name);
-        fs::create_dir_all(&folder).map_err(LabError::file("create", &folder))?;
+        files::create_dir(&folder)?;
         for (name, path) in PARTS {
             copy(&node.host_path(path), &folder.join(name))?;
         }
-        let list = folder.join(BESIDE);
-        fs::write(&list, names_beside(node).join("\n")).map_err(LabError::file("write", &list))
+        files::write(folder.join(BESIDE), names_beside(node).join("\n"))
     }
 
     /// Puts a node back to it. What was added beside (data set aside) goes, too.
     pub(crate) fn restore(&self, node: &Node) -> Result<()> {
-        let list = self.folder.join(&node.name).join(BESIDE);
-        let known = fs::read_to_string(&list).map_err(LabError::file("read", &list))?;
+        let known = files::read(self.folder.join(&node.name).join(BESIDE))?;
         for name in names_beside(node) {
             if !known.lines().any(|line| line == name) {
                 let path = node.host_path("/var/lib/").join(&name);

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use super::Image;
 use crate::error::{LabError, Result};
+use crate::files;
 use crate::node::Node;
 use crate::run::Run;
 use crate::setup::{EtcdBinaries, cache_root};
@@ -35,7 +36,7 @@ pub(crate) fn tar_of(name: &str, programs: &[(PathBuf, String)]) -> Result<PathB
     if path.is_file() {
         return Ok(path);
     }
-    fs::create_dir_all(&folder).map_err(LabError::file("create", &folder))?;
+    files::create_dir(&folder)?;
     let unfinished =
         tempfile::NamedTempFile::new_in(&folder).map_err(LabError::file("write", &folder))?;
     write(unfinished.as_file(), programs).map_err(LabError::file("write", &path))?;

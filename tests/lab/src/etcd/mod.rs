@@ -11,12 +11,12 @@ mod seed;
 mod spec;
 
 pub use client::Member;
-pub use container::ContainerState;
+pub use container::{ContainerState, initial_cluster};
 pub use pki::foreign_ca;
 pub use spec::{EtcdSpec, Image};
 
 pub(crate) use client::EtcdCtl;
-pub(crate) use container::{EtcdContainer, initial_cluster};
+pub(crate) use container::EtcdContainer;
 pub(crate) use golden::Golden;
 pub(crate) use image::{import, tar as image_tar, tar_of};
 pub(crate) use pki::{CertificateFor, Pki};

@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use rcgen::{
@@ -12,6 +10,7 @@ use rcgen::{
 use time::{Duration, OffsetDateTime};
 
 use crate::error::{LabError, Result};
+use crate::files;
 
 /// What a certificate is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,7 +64,7 @@ pub(crate) struct Pki {
 impl Pki {
     /// Makes an authority, as RKE names it.
     pub(crate) fn make(folder: &Path, common_name: &str) -> Result<Self> {
-        fs::create_dir_all(folder).map_err(LabError::file("create", folder))?;
+        files::create_dir(folder)?;
         let failed = certificate_error(common_name);
         let mut params = CertificateParams::default();
         params.distinguished_name = subject(common_name, None);
@@ -106,7 +105,7 @@ impl Pki {
     /// Signs a certificate and writes it as `name`.
     pub(crate) fn issue(&self, name: &str, wanted: &CertificateFor) -> Result<()> {
         let failed = certificate_error(&wanted.common_name);
-        let read = |path: PathBuf| fs::read_to_string(&path).map_err(LabError::file("read", &path));
+        let read = |path: PathBuf| files::read(&path);
         let authority_key = KeyPair::from_pem(&read(self.key("ca"))?).map_err(&failed)?;
         let authority = Issuer::from_ca_cert_pem(&read(self.certificate("ca"))?, authority_key)
             .map_err(&failed)?;
@@ -143,17 +142,16 @@ impl Pki {
 
     fn write(&self, name: &str, certificate: &str, key: &str) -> Result<()> {
         let path = self.certificate(name);
-        fs::write(&path, certificate).map_err(LabError::file("write", &path))?;
+        files::write(&path, certificate)?;
         let path = self.key(name);
-        fs::write(&path, key).map_err(LabError::file("write", &path))?;
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o600))
-            .map_err(LabError::file("change", &path))
+        files::write(&path, key)?;
+        files::set_mode(&path, 0o600)
     }
 
     /// Copies a certificate and its key to where a node wants them.
     pub(crate) fn install(&self, name: &str, certificate: &Path, key: &Path) -> Result<()> {
         for (from, to) in [(self.certificate(name), certificate), (self.key(name), key)] {
-            fs::copy(&from, to).map_err(LabError::file("copy", &from))?;
+            files::copy(&from, to)?;
         }
         Ok(())
     }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::error::{LabError, Result};
 use crate::etcd::Member;
+use crate::files;
 use crate::lab_type::Lab;
 use crate::node::Node;
 use crate::wait::{self, PATIENCE};
@@ -30,7 +31,7 @@ pub(super) fn edit_stopped(
     node.stop_etcd()?;
     let mut bytes = fs::read(path).map_err(LabError::file("read", path))?;
     edit(&mut bytes)?;
-    fs::write(path, bytes).map_err(LabError::file("write", path))?;
+    files::write(path, bytes)?;
     node.start_etcd()
 }
 

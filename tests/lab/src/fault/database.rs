@@ -111,11 +111,7 @@ pub(super) const FAULTS: &[Fault] = &[
                     .args(["--exclusive", "--nonblock"])
                     .arg(&db)
                     .arg("true");
-                if free.try_it() {
-                    Err("not yet acquired".to_owned())
-                } else {
-                    Ok(())
-                }
+                wait::require(!free.try_it(), "not yet acquired")
             })?;
             node.start_etcd()
         },

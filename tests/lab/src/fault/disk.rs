@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::error::{LabError, Result};
+use crate::files;
 use crate::node::Node;
 use crate::run::Run;
 
@@ -66,10 +67,9 @@ pub(super) fn limit_writes(node: &Node, device: &Path, limits: Option<&Limits>) 
             }
             None => format!("{number} wbps=max wiops=max"),
         };
-        return own_groups(cgroups, node).iter().try_for_each(|group| {
-            let path = group.join("io.max");
-            fs::write(&path, &line).map_err(LabError::file("write", &path))
-        });
+        return own_groups(cgroups, node)
+            .iter()
+            .try_for_each(|group| files::write(group.join("io.max"), &line));
     }
     let root = cgroups.join("blkio");
     let mut groups = own_groups(&root, node);
@@ -86,9 +86,7 @@ pub(super) fn limit_writes(node: &Node, device: &Path, limits: Option<&Limits>) 
             ("blkio.throttle.write_bps_device", bytes),
             ("blkio.throttle.write_iops_device", operations),
         ] {
-            let path = group.join(file);
-            fs::write(&path, format!("{number} {value}"))
-                .map_err(LabError::file("write", &path))?;
+            files::write(group.join(file), format!("{number} {value}"))?;
         }
     }
     Ok(())

@@ -24,15 +24,8 @@ pub(super) const FAULTS: &[Fault] = &[
                 .detach(&node.folder().join("var-log/port-taken.log"))?;
             process::note(&node.lab, &label(node, "port"), pid)?;
             wait::until("the other process to listen", PATIENCE, || {
-                let listening = node
-                    .in_network(["ss", "-Hltn", "sport = :2379"])
-                    .ok()
-                    .map_err(|error| error.to_string())?;
-                if listening.trim().is_empty() {
-                    Err("no listener".to_owned())
-                } else {
-                    Ok(())
-                }
+                let listening = node.in_network(["ss", "-Hltn", "sport = :2379"]).ok()?;
+                wait::require(!listening.trim().is_empty(), "no listener")
             })?;
             node.start_etcd()
         },
@@ -123,17 +116,12 @@ pub(super) const FAULTS: &[Fault] = &[
             wait::until("the alarm", PATIENCE, || {
                 // The write that finds the quota exceeded raises the alarm; it fails itself.
                 let put = lab.etcdctl_on([node]).args(["put", "lab-over-quota", "x"]);
-                let put = put.done().map_err(|error| error.to_string())?;
-                let alarms = lab
-                    .etcdctl_on([node])
-                    .args(["alarm", "list"])
-                    .ok()
-                    .map_err(|error| error.to_string())?;
-                if alarms.contains("NOSPACE") {
-                    Ok(())
-                } else {
-                    Err(format!("{alarms}{}", put.stderr))
-                }
+                let put = put.done()?;
+                let alarms = lab.etcdctl_on([node]).args(["alarm", "list"]).ok()?;
+                wait::require(
+                    alarms.contains("NOSPACE"),
+                    format!("{alarms}{}", put.stderr),
+                )
             })
         },
     },

@@ -21,11 +21,7 @@ pub(super) fn crash_loops(_: &Lab, node: &Node) -> Result<()> {
             let state = node.container("etcd").map_err(|error| error.to_string())?;
             // An engine says "restarting"; the kubelet lets the container lie until its next turn.
             let waits = matches!(state.status.as_str(), "restarting" | "exited");
-            if state.restart_count >= often && waits {
-                Ok(())
-            } else {
-                Err(format!("{state:?}"))
-            }
+            wait::require(state.restart_count >= often && waits, format!("{state:?}"))
         },
     )
 }
@@ -38,11 +34,7 @@ pub(super) fn does_not_answer(lab: &Lab, node: &Node) -> Result<()> {
         || {
             let read = lab.etcdctl_on([node]);
             let words = ["--command-timeout=2s", "--dial-timeout=1s", "get", "health"];
-            if read.args(words).try_it() {
-                Err("it still responds".to_owned())
-            } else {
-                Ok(())
-            }
+            wait::require(!read.args(words).try_it(), "it still responds")
         },
     )
 }
@@ -71,11 +63,10 @@ pub(super) fn log_says_often(node: &Node, texts: &[&str], often: usize) -> Resul
         || {
             let log = node.etcd_log(4000).map_err(|error| error.to_string())?;
             let says = |line: &&str| texts.iter().any(|text| line.contains(text));
-            if log.lines().filter(says).count() >= often {
-                Ok(())
-            } else {
-                Err(log.lines().last().unwrap_or_default().to_owned())
-            }
+            wait::require(
+                log.lines().filter(says).count() >= often,
+                log.lines().last().unwrap_or_default().to_owned(),
+            )
         },
     )
 }

@@ -4,7 +4,8 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
-use crate::error::{LabError, Result};
+use crate::error::Result;
+use crate::files;
 use crate::node::Node;
 use crate::process;
 use crate::run::Run;
@@ -27,8 +28,7 @@ impl Balancer {
             return Ok(());
         }
         let file = self.lab.join("haproxy.cfg");
-        fs::write(&file, configuration(self.address, nodes))
-            .map_err(LabError::file("write", &file))?;
+        files::write(&file, configuration(self.address, nodes))?;
         let pid = Run::new("haproxy")
             .args(["-db", "-f"])
             .arg(&file)

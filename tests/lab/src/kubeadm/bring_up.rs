@@ -9,6 +9,7 @@ use super::release::Release;
 use super::{StaticPod, etcd_growth, heal, images, kubelet};
 use crate::error::{LabError, Result};
 use crate::etcd::{CertificateFor, EtcdCtl, Golden, Pki, seed};
+use crate::files;
 use crate::node::{Network, Node, SshKeys, boot, prepare, storage_driver};
 use crate::run::Run;
 use crate::setup::{EtcdBinaries, KubernetesBinary, kubernetes};
@@ -89,8 +90,10 @@ pub(crate) fn bring_up(
         Ok::<_, LabError>(versions.into_iter().next().unwrap_or_default())
     })?;
     let kubeconfig = folder.join("kubeconfig");
-    let admin = nodes[0].host_path("/etc/kubernetes/admin.conf");
-    fs::copy(&admin, &kubeconfig).map_err(LabError::file("copy", &admin))?;
+    files::copy(
+        nodes[0].host_path("/etc/kubernetes/admin.conf"),
+        &kubeconfig,
+    )?;
     let plane = ControlPlane::of(folder, nodes.to_vec(), network.host())?;
     plane.balancer.start(nodes)?;
     at_once(nodes, kubelet::enable)?;
@@ -124,8 +127,7 @@ pub(crate) fn take_golden(nodes: &[Node], folder: &Path) -> Result<()> {
 /// Runs kubeadm on a node, with a configuration file.
 fn kubeadm(node: &Node, document: &str, words: &[&str]) -> Result<String> {
     let path = "/run/lab/kubeadm.yaml";
-    let file = node.host_path(path);
-    fs::write(&file, document).map_err(LabError::file("write", &file))?;
+    files::write(node.host_path(path), document)?;
     node.run([kubernetes(KubernetesBinary::Kubeadm)?])?
         .args(words)
         .args(["--config", path])
@@ -138,7 +140,7 @@ fn write_files(pki: &Pki, documents: &Documents<'_>) -> Result<()> {
     let first = &nodes[0];
     for node in nodes {
         let folder = node.host_path(&format!("{PKI}/etcd"));
-        fs::create_dir_all(&folder).map_err(LabError::file("create", &folder))?;
+        files::create_dir(&folder)?;
         pki.install("ca", &folder.join("ca.crt"), &folder.join("ca.key"))?;
     }
     let document = documents.of(first);

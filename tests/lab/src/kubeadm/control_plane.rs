@@ -100,11 +100,7 @@ impl ControlPlane {
             let ready = nodes
                 .lines()
                 .filter(|line| line.trim().starts_with("True "));
-            if ready.count() == self.nodes.len() {
-                Ok(())
-            } else {
-                Err(nodes)
-            }
+            wait::require(ready.count() == self.nodes.len(), nodes)
         })
     }
 

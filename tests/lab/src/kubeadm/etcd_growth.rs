@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::fs;
-
 use super::{StaticPod, manifest};
-use crate::error::{LabError, Result};
+use crate::error::Result;
 use crate::etcd::{EtcdCtl, Member};
+use crate::files;
 use crate::node::Node;
 use crate::process;
 use crate::run::Run;
@@ -50,8 +49,7 @@ fn add(ctl: &EtcdCtl, there: &[Node], node: &Node) -> Result<()> {
 }
 
 fn run(node: &Node, etcd: &std::path::Path) -> Result<()> {
-    let path = StaticPod::of(node, "etcd").manifest();
-    let text = fs::read_to_string(&path).map_err(LabError::file("read", &path))?;
+    let text = files::read(StaticPod::of(node, "etcd").manifest())?;
     let words = manifest::command(&text);
     // Not in the node's process namespace: nsenter becomes etcd then, and ends with it.
     let pid = Run::new("nsenter")

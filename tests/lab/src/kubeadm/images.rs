@@ -9,6 +9,7 @@ use super::release::Release;
 use super::runtime::Runtime;
 use crate::error::{LabError, Result};
 use crate::etcd::{Image, image_tar, tar_of};
+use crate::files;
 use crate::lock::FileLock;
 use crate::node::Node;
 use crate::run::Run;
@@ -91,10 +92,8 @@ fn archive(layer: &Path, suffix: &str, names: &[String], entrypoint: &str) -> Re
 pub fn pause_tar() -> Result<PathBuf> {
     let _lock = FileLock::take(&cache_root().join("locks/pause"))?;
     let program = cache_root().join("images/pause");
-    if let Some(folder) = program.parent() {
-        fs::create_dir_all(folder).map_err(LabError::file("create", folder))?;
-    }
-    fs::write(&program, PAUSE_PROGRAM).map_err(LabError::file("write", &program))?;
+    files::create_parent(&program)?;
+    files::write(&program, PAUSE_PROGRAM)?;
     let real = |path: &str| fs::canonicalize(path).map_err(LabError::file("read", path));
     tar_of(
         "pause",

@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 use super::balancer::PORT;
 use super::runtime::UNPRIVILEGED;
 use crate::error::{LabError, Result};
+use crate::files;
 use crate::node::{Node, write_program};
 use crate::setup::{KubernetesBinary, kubernetes};
 
@@ -44,14 +45,13 @@ pub(super) fn enable(node: &Node) -> Result<()> {
         &node.host_path("/etc/lab/sbin/systemctl"),
         include_str!("systemctl.sh"),
     )?;
-    let path = node.host_path(ENABLED);
-    fs::write(&path, "").map_err(LabError::file("write", &path))
+    files::write(node.host_path(ENABLED), "")
 }
 
 /// Points the kubeconfig of a component at an API server. Returns whether that changed the file.
 pub(super) fn set_server(node: &Node, component: &str, address: Ipv4Addr) -> Result<bool> {
     let path = node.host_path(&format!("/etc/kubernetes/{component}.conf"));
-    let old = fs::read_to_string(&path).map_err(LabError::file("read", &path))?;
+    let old = files::read(&path)?;
     let new: String = old
         .lines()
         .map(|line| match line.split_once("server: ") {
@@ -59,6 +59,6 @@ pub(super) fn set_server(node: &Node, component: &str, address: Ipv4Addr) -> Res
             None => format!("{line}\n"),
         })
         .collect();
-    fs::write(&path, &new).map_err(LabError::file("write", &path))?;
+    files::write(&path, &new)?;
     Ok(new != old)
 }

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::fs;
-
 use super::StaticPod;
-use crate::error::{LabError, Result};
+use crate::error::Result;
+use crate::files;
 use crate::node::Node;
 
 /// Runs etcd with other flags, or under another user: its manifest is changed while it is out of
@@ -16,14 +15,14 @@ pub(crate) fn run_changed(
     let pod = StaticPod::of(node, "etcd");
     pod.stop()?;
     let path = pod.parked();
-    let mut text = fs::read_to_string(&path).map_err(LabError::file("read", &path))?;
+    let mut text = files::read(&path)?;
     for (name, value) in flags {
         text = with_flag(&text, name, value);
     }
     if let Some(user) = user {
         text = with_user(&text, user);
     }
-    fs::write(&path, text).map_err(LabError::file("write", &path))?;
+    files::write(&path, text)?;
     pod.start()
 }
 

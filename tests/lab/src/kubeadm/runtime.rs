@@ -4,7 +4,8 @@ use std::fs;
 use std::path::Path;
 
 use super::images::PAUSE;
-use crate::error::{LabError, Result};
+use crate::error::Result;
+use crate::files;
 use crate::node::{Node, write_program};
 use crate::run::{Run, search_path};
 use crate::setup::docker_engine;
@@ -80,9 +81,8 @@ enable_cdi = false
             ("/etc/cni/net.d/lab.conflist", NETWORK),
         ] {
             let path = node.host_path(path);
-            let parent = path.parent().unwrap_or(&path);
-            fs::create_dir_all(parent).map_err(LabError::file("create", parent))?;
-            fs::write(&path, text).map_err(LabError::file("write", &path))?;
+            files::create_parent(&path)?;
+            files::write(&path, text)?;
         }
         let directories = docker_engine("sid")?.path;
         let own: String = directories

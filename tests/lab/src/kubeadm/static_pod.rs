@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use super::runtime::Runtime;
 use crate::error::{LabError, Result};
 use crate::etcd::ContainerState;
+use crate::files;
 use crate::node::Node;
 use crate::process;
 use crate::wait::{self, PATIENCE};
@@ -153,9 +154,7 @@ impl<'a> StaticPod<'a> {
     pub(crate) fn stop(&self) -> Result<()> {
         let (manifest, parked) = (self.manifest(), self.parked());
         if manifest.exists() {
-            if let Some(folder) = parked.parent() {
-                fs::create_dir_all(folder).map_err(LabError::file("create", folder))?;
-            }
+            files::create_parent(&parked)?;
             fs::rename(&manifest, &parked).map_err(LabError::file("rename", &manifest))?;
         }
         // Until the kubelet has stopped the sandbox, it may still start another container.

@@ -8,6 +8,7 @@ use std::process::Command;
 use super::listen;
 use crate::error::{LabError, Result};
 use crate::etcd::{CertificateFor, Pki};
+use crate::files;
 use crate::setup::{EtcdBinaries, EtcdRelease};
 use crate::{Leash, PATIENCE, Run, until};
 
@@ -159,7 +160,7 @@ impl EtcdProcesses {
             .join(format!("m{index}/member/snap/db"));
         let mut bytes = fs::read(&path).map_err(LabError::file("read", &path))?;
         crate::fault::reference_page_twice(&mut bytes)?;
-        fs::write(&path, bytes).map_err(LabError::file("write", &path))?;
+        files::write(&path, bytes)?;
         self.join(index)?;
         let mut process = self.members[index].process.take();
         until("the crash of etcd", PATIENCE, || {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Node;
 use super::services::write_program;
-use crate::error::{LabError, Result};
+use crate::error::Result;
 use crate::run::Run;
 use crate::setup::docker_engine;
 use crate::wait::{self, PATIENCE};
@@ -139,8 +139,7 @@ impl Node {
                 let done = self
                     .docker(["version", "--format", "{{.Server.Version}}"])
                     .within(Duration::from_secs(30))
-                    .done()
-                    .map_err(|error| error.to_string())?;
+                    .done()?;
                 if done.success {
                     Ok(done.stdout.trim().to_owned())
                 } else {
@@ -175,9 +174,4 @@ impl Node {
     pub fn cgroup(&self) -> String {
         cgroup(self)
     }
-}
-
-/// Makes sure a folder exists.
-pub(super) fn folder(path: &Path) -> Result<()> {
-    fs::create_dir_all(path).map_err(LabError::file("create", path))
 }

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use super::engine::{self, Engine, folder};
+use super::engine::{self, Engine};
 use super::services::write_program;
 use super::{Kind, Node, SshKeys};
-use crate::error::{LabError, Result};
+use crate::error::Result;
+use crate::files;
 use crate::process;
 use crate::run::Run;
 use crate::setup::cache_root;
@@ -47,15 +47,13 @@ pub(crate) fn prepare(
         "var-log",
         "var-lib/docker",
     ] {
-        folder(&node.folder().join(part))?;
+        files::create_dir(&node.folder().join(part))?;
     }
     if node.kind == Kind::Rke1 {
-        folder(&node.host_path("/etc/kubernetes/ssl"))?;
+        files::create_dir(&node.host_path("/etc/kubernetes/ssl"))?;
     }
     // etcd wants its data folder closed, and says so in its log otherwise.
-    let data = node.data_dir();
-    fs::set_permissions(&data, fs::Permissions::from_mode(0o700))
-        .map_err(LabError::file("change", &data))?;
+    files::set_mode(node.data_dir(), 0o700)?;
     let etc = node.folder().join("etc");
     for name in FROM_HOST {
         let from = Path::new("/etc").join(name);
@@ -63,10 +61,7 @@ pub(crate) fn prepare(
             Run::new("cp").arg("-a").arg(&from).arg(&etc).ok()?;
         }
     }
-    let write = |name: &str, text: String| {
-        let path = etc.join(name);
-        fs::write(&path, text).map_err(LabError::file("write", &path))
-    };
+    let write = |name: &str, text: String| files::write(etc.join(name), text);
     let mut hosts = "127.0.0.1 localhost\n::1 localhost\n".to_owned();
     for other in all {
         hosts.push_str(&format!("{} {}\n", other.address, other.name));

@@ -118,13 +118,7 @@ impl Network {
             "link", "add", &cable, "type", "veth", "peer", "name", "eth0", "netns", &namespace,
         ])?;
         ip(&["link", "set", &cable, "master", &self.bridge(), "up"])?;
-        let inside = |words: &[&str]| {
-            Run::new("ip")
-                .args(["-n", &namespace])
-                .args(words)
-                .ok()
-                .map(|_| ())
-        };
+        let inside = |words: &[&str]| ip(&[&["-n", namespace.as_str()], words].concat());
         inside(&["link", "set", "lo", "up"])?;
         inside(&[
             "address",

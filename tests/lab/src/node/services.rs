@@ -1,19 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use super::Node;
 use crate::error::{LabError, Result};
+use crate::files;
 use crate::process;
 use crate::wait::{self, PATIENCE};
 
 /// Writes a file that the node (or we) will run.
 pub(crate) fn write_program(path: &Path, text: &str) -> Result<()> {
-    fs::write(path, text).map_err(LabError::file("write", path))?;
-    fs::set_permissions(path, fs::Permissions::from_mode(0o755))
-        .map_err(LabError::file("change", path))
+    files::write(path, text)?;
+    files::set_mode(path, 0o755)
 }
 
 impl Node {
@@ -27,8 +26,7 @@ impl Node {
 
     /// The same with another signal.
     pub(crate) fn stop_service_with(&self, label: &str, signal: &str) -> Result<()> {
-        let off = self.host_path(&format!("/run/lab/{label}.off"));
-        fs::write(&off, "").map_err(LabError::file("write", &off))?;
+        files::write(self.host_path(&format!("/run/lab/{label}.off")), "")?;
         self.kill_service(label, signal)
     }
 

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use super::Node;
 use super::services::write_program;
 use crate::error::{LabError, Result};
+use crate::files;
 use crate::run::Run;
 
 /// The accounts that exist on the nodes only, with their password hashes.
@@ -51,8 +51,7 @@ impl SshKeys {
     }
 
     fn public(&self, name: &str) -> Result<String> {
-        let path = self.folder.join(name).with_extension("pub");
-        fs::read_to_string(&path).map_err(LabError::file("read", &path))
+        files::read(self.folder.join(name).with_extension("pub"))
     }
 
     /// Writes what ssh needs to reach the nodes by name or address, and the `ssh` that uses it.
@@ -68,7 +67,7 @@ impl SshKeys {
             .map(|node| format!("{},{} {key}\n", node.name, node.address))
             .collect();
         let known_hosts = self.folder.join("known_hosts");
-        fs::write(&known_hosts, known).map_err(LabError::file("write", &known_hosts))?;
+        files::write(&known_hosts, known)?;
         let mut config = String::new();
         for node in nodes {
             config.push_str(&format!(
@@ -84,7 +83,7 @@ impl SshKeys {
             known_hosts.display()
         ));
         let config_path = lab.join("ssh_config");
-        fs::write(&config_path, config).map_err(LabError::file("write", &config_path))?;
+        files::write(&config_path, config)?;
         let bin = lab.join("bin");
         super::engine::folder(&bin)?;
         let ssh = which::which("ssh").unwrap_or_else(|_| PathBuf::from("/usr/bin/ssh"));
@@ -105,10 +104,8 @@ impl SshKeys {
         super::engine::folder(&ssh)?;
         let host_key = ssh.join("host_key");
         fs::copy(self.folder.join("host"), &host_key).map_err(LabError::file("copy", &host_key))?;
-        fs::set_permissions(&host_key, fs::Permissions::from_mode(0o600))
-            .map_err(LabError::file("change", &host_key))?;
-        let keys = ssh.join("authorized_keys");
-        fs::write(&keys, self.public("user")?).map_err(LabError::file("write", &keys))?;
+        files::set_mode(&host_key, 0o600)?;
+        files::write(ssh.join("authorized_keys"), self.public("user")?)?;
         let config = format!(
             "Port 22\nHostKey /etc/ssh/host_key\nAuthorizedKeysFile /etc/ssh/authorized_keys\n\
              PidFile none\nUsePAM no\nStrictModes no\nPasswordAuthentication no\n\
@@ -118,8 +115,7 @@ impl SshKeys {
              Match User bastion\n    PasswordAuthentication yes\n    PubkeyAuthentication no\n",
             crate::run::search_path()
         );
-        let path = ssh.join("sshd_config");
-        fs::write(&path, config).map_err(LabError::file("write", &path))?;
+        files::write(ssh.join("sshd_config"), config)?;
         let sshd = which::which("sshd").unwrap_or_else(|_| PathBuf::from("/usr/sbin/sshd"));
         write_program(
             &node.host_path("/etc/lab/services/sshd"),
@@ -133,10 +129,7 @@ impl SshKeys {
 
 fn add_users(node: &Node) -> Result<()> {
     super::engine::folder(&node.host_path("/etc/pam.d"))?;
-    let write = |file: &str, text: &str| {
-        let path = node.host_path(file);
-        fs::write(&path, text).map_err(LabError::file("write", &path))
-    };
+    let write = |file: &str, text: &str| files::write(node.host_path(file), text);
     // With the host's /root as its home, every login would run the developer's shell start-up files,
     // which can be slow or block on a lock.
     super::engine::folder(&node.host_path("/var/lib/home/root"))?;

@@ -4,6 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::error::{LabError, Result};
+use crate::files;
 use crate::lock::FileLock;
 
 /// Where fetched and unpacked things stay: `kubectl-etcd/lab` in the XDG cache folder.
@@ -34,7 +35,7 @@ pub fn once(entry: &str, make: impl FnOnce(&Path) -> Result<()>) -> Result<PathB
         return Ok(path);
     }
     let parent = path.parent().unwrap_or(&root);
-    fs::create_dir_all(parent).map_err(LabError::file("create", parent))?;
+    files::create_dir(parent)?;
     let unfinished = tempfile::Builder::new()
         .prefix(".unfinished-")
         .tempdir_in(parent)

@@ -8,6 +8,7 @@ use super::again::again;
 use super::apt_sources::{self, Archive};
 use super::{cache, say};
 use crate::error::{LabError, Result};
+use crate::files;
 use crate::run::Run;
 
 /// Names a Debian mirror to use instead of the one that is found.
@@ -50,8 +51,7 @@ pub fn promtool() -> Result<PathBuf> {
 fn unpack(source: Option<&str>, packages: &[&str], target: &Path) -> Result<()> {
     let root = tempfile::tempdir().map_err(LabError::file("create", "a temporary directory"))?;
     for part in ["lists/partial", "cache/archives/partial", "downloads"] {
-        let path = root.path().join(part);
-        fs::create_dir_all(&path).map_err(LabError::file("create", &path))?;
+        files::create_dir(root.path().join(part))?;
     }
     let at = root.path().display();
     let mut options = vec![
@@ -62,8 +62,7 @@ fn unpack(source: Option<&str>, packages: &[&str], target: &Path) -> Result<()> 
         "Acquire::Languages=none".to_owned(),
     ];
     if let Some(source) = source {
-        let list = root.path().join("sources.list");
-        fs::write(&list, source).map_err(LabError::file("write", &list))?;
+        files::write(root.path().join("sources.list"), source)?;
         options.push(format!("Dir::Etc::sourcelist={at}/sources.list"));
         options.push("Dir::Etc::sourceparts=/nonexistent".to_owned());
     }

@@ -5,6 +5,7 @@ use std::path::Path;
 use super::again::again;
 use super::say;
 use crate::error::{LabError, Result};
+use crate::files;
 use crate::run::Run;
 
 /// A program the lab calls and the Debian/Ubuntu package that has it.
@@ -276,15 +277,13 @@ const NO: &str = "#!/bin/sh\nexit 101\n";
 
 impl NoServiceStarts {
     fn begin() -> Result<Self> {
-        use std::os::unix::fs::PermissionsExt as _;
         // One of ours is there when a run was killed: it goes, too.
         if Path::new(POLICY).exists() && std::fs::read_to_string(POLICY).ok().as_deref() != Some(NO)
         {
             return Ok(Self { made: false });
         }
-        std::fs::write(POLICY, NO).map_err(LabError::file("write", POLICY))?;
-        std::fs::set_permissions(POLICY, std::fs::Permissions::from_mode(0o755))
-            .map_err(LabError::file("change", POLICY))?;
+        files::write(POLICY, NO)?;
+        files::set_mode(POLICY, 0o755)?;
         Ok(Self { made: true })
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::again::again;
 use super::{cache, say};
 use crate::error::{LabError, Result};
+use crate::files;
 use crate::run::Run;
 
 const WAYS: &[&[&str]] = &[&["python3", "-m", "pip"], &["pip3"], &["pip"]];
@@ -73,7 +74,6 @@ pub fn unpacked(requirement: &str) -> Result<PathBuf> {
 /// # Errors
 /// When it is not there.
 pub fn program(folder: &Path, name: &str) -> Result<PathBuf> {
-    use std::os::unix::fs::PermissionsExt as _;
     let found = Run::new("find")
         .arg(folder)
         .args(["-type", "f", "-name", name])
@@ -81,7 +81,6 @@ pub fn program(folder: &Path, name: &str) -> Result<PathBuf> {
     let path = found.lines().next().map(PathBuf::from).ok_or_else(|| {
         LabError::value(format!("no file \"{name}\" in \"{}\"", folder.display()))
     })?;
-    std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755))
-        .map_err(LabError::file("change", &path))?;
+    files::set_mode(&path, 0o755)?;
     Ok(path)
 }

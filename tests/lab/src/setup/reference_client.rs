@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::{cache, say};
 use crate::error::{LabError, Result};
+use crate::files;
 use crate::{Leash, Run};
 
 const NAME: &str = "reference-client";
@@ -73,10 +74,7 @@ impl ReferenceClient {
             };
             let protoc = cargo("run", "protoc-path").ok()?;
             cargo("build", NAME).env("PROTOC", protoc.trim()).ok()?;
-            let built = target.join("debug").join(NAME);
-            std::fs::copy(&built, directory.join(NAME))
-                .map(drop)
-                .map_err(LabError::file("copy", &built))
+            files::copy(target.join("debug").join(NAME), directory.join(NAME))
         })?;
         Ok(directory.join(NAME))
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::{cache, say};
 use crate::Run;
 use crate::error::{LabError, Result};
+use crate::files;
 
 const BINARY: &str = "kubectl-etcd_replace";
 
@@ -49,10 +50,7 @@ pub fn released_plugin(commit: &str) -> Result<PathBuf> {
             .dir(&source)
             .within(Duration::from_secs(3600))
             .ok()?;
-        let built = target.join("debug").join(BINARY);
-        std::fs::copy(&built, directory.join(BINARY))
-            .map(drop)
-            .map_err(LabError::file("copy", &built))
+        files::copy(target.join("debug").join(BINARY), directory.join(BINARY))
     })?;
     Ok(directory.join(BINARY))
 }

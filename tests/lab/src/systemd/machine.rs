@@ -6,6 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::error::{LabError, Result};
+use crate::files;
 use crate::node::Node;
 use crate::process;
 use crate::wait::{self, PATIENCE};
@@ -42,30 +43,23 @@ const UNITS: &[(&str, &str)] = &[
 
 /// Writes a file and the directories above it.
 pub(super) fn write(path: &Path, content: impl AsRef<[u8]>) -> Result<()> {
-    create_parent(path)?;
-    fs::write(path, content).map_err(LabError::file("write", path))
+    files::create_parent(path)?;
+    files::write(path, content)
 }
 
 /// Copies a file, with its mode.
 pub(super) fn copy(from: &Path, to: &Path) -> Result<()> {
-    create_parent(to)?;
-    fs::copy(from, to)
-        .map(drop)
-        .map_err(LabError::file("copy", from))
+    files::create_parent(to)?;
+    files::copy(from, to)
 }
 
 /// Makes a large binary available on a node, if possible without copying it.
 pub(super) fn link(from: &Path, to: &Path) -> Result<()> {
-    create_parent(to)?;
+    files::create_parent(to)?;
     // Copying over an earlier link would truncate the original.
     let _ = fs::remove_file(to);
     let from = fs::canonicalize(from).map_err(LabError::file("read", from))?;
     fs::hard_link(&from, to).or_else(|_| copy(&from, to))
-}
-
-fn create_parent(path: &Path) -> Result<()> {
-    let parent = path.parent().unwrap_or(path);
-    fs::create_dir_all(parent).map_err(LabError::file("create", parent))
 }
 
 pub(super) fn install(node: &Node) -> Result<()> {
@@ -83,7 +77,7 @@ pub(super) fn install(node: &Node) -> Result<()> {
         ("/etc/group", "etcd:x:2379:\n"),
     ] {
         let path = node.host_path(file);
-        let text = fs::read_to_string(&path).map_err(LabError::file("read", &path))?;
+        let text = files::read(&path)?;
         write(&path, text + entry)?;
     }
     write(

@@ -2,13 +2,12 @@
 
 //! The ways in which installers set etcd up as a service.
 
-use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use super::machine::{copy, link, write};
-use crate::error::{LabError, Result};
+use crate::error::Result;
 use crate::etcd::Pki;
+use crate::files;
 use crate::node::Node;
 use crate::setup::EtcdBinaries;
 
@@ -215,8 +214,7 @@ impl Style {
             link(Path::new(&real), &binary)?;
         } else {
             write(&binary, include_str!("rancher_stand_in.py"))?;
-            fs::set_permissions(&binary, fs::Permissions::from_mode(0o755))
-                .map_err(LabError::file("change", &binary))?;
+            files::set_mode(&binary, 0o755)?;
         }
         let server = node.host_path(self.data_dir().trim_end_matches("/db/etcd"));
         for (name, source) in [

@@ -7,8 +7,7 @@ use std::fmt;
 use std::io::{self, ErrorKind};
 
 use etcd_api::config::parse_config_file;
-use model::{Distribution, EtcdConfig};
-use model::{QuotaPlace, ServerFacts};
+use model::{Distribution, EtcdConfig, QuotaPlace, ServerFacts};
 use serde_json::{Map, Value};
 
 use super::command::{UnitCommand, file_name};

@@ -6,7 +6,7 @@ use std::io;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use model::{EtcdConfig, Probe, ProcessKind, ProcessObservation, ProcessState};
+use model::{ProcessKind, ProcessObservation, ProcessState};
 
 use super::command::file_name;
 use crate::Machine;
@@ -155,13 +155,8 @@ impl Unit {
         let is_retrying = active == "activating" && restart_count > Some(0);
         let pid = self.values("MainPID").find(|pid| *pid != "0");
         ProcessObservation {
-            kind: ProcessKind::LocalProcess,
-            name: self.name().trim_end_matches(".service").to_owned(),
             id: pid.map(str::to_owned),
             seen_on: seen_on.to_owned(),
-            node: None,
-            image: None,
-            state,
             state_text: match details.is_empty() {
                 true => active.to_owned(),
                 false => format!("{active} ({})", details.join(", ")),
@@ -173,13 +168,12 @@ impl Unit {
             finished_at: self
                 .time("ExecMainExitTimestamp")
                 .or(started_at.filter(|_| is_retrying)),
-            error: None,
             restart_policy: Some(self.get("Restart").to_owned()),
-            config: EtcdConfig::default(),
-            log: Probe::NotTried,
-            pod: None,
-            setup: model::ProcessSetup::default(),
-            host: None,
+            ..ProcessObservation::new(
+                ProcessKind::LocalProcess,
+                self.name().trim_end_matches(".service").to_owned(),
+                state,
+            )
         }
     }
 

@@ -6,10 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::terminal::{visible, visible_json};
 use serde_json::Value;
 
-use super::InspectSource;
-use super::endpoints;
 use super::json::{list, text};
 use super::redact::{mask_command, mask_field};
+use super::{InspectSource, endpoints};
 
 /// Appended to the field of a variable that is set more than once.
 const DUPLICATE_SUFFIX: &str = " again";
@@ -168,10 +167,7 @@ mod tests {
 
     fn source(config: Value) -> InspectSource {
         let container = json!({"Id": "0123456789abcdef", "Name": "/a", "Config": config});
-        InspectSource {
-            container,
-            ..InspectSource::default()
-        }
+        InspectSource::new(container)
     }
 
     #[test]

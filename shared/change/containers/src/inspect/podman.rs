@@ -187,10 +187,7 @@ mod tests {
                 json!(["MKNOD"]),
             ),
         ] {
-            let source = InspectSource {
-                container,
-                ..InspectSource::default()
-            };
+            let source = InspectSource::new(container);
             let mut host = Map::from_iter([("CapDrop".to_owned(), dropped)]);
             convert_capabilities(&mut host, &source);
             assert_eq!(host["CapAdd"], added);

@@ -453,10 +453,8 @@ mod tests {
     #[test]
     fn the_platform_is_requested_only_if_it_differs_from_the_engines() {
         let requested_platform = |platform: serde_json::Value, engine: Option<&str>| {
-            let mut source = InspectSource {
-                container: json!({ "ImageManifestDescriptor": { "platform": platform } }),
-                ..InspectSource::default()
-            };
+            let mut source =
+                InspectSource::new(json!({ "ImageManifestDescriptor": { "platform": platform } }));
             source.engine.platform = engine.map(str::to_owned);
             CreateRequest::from_source(&source).platform
         };

@@ -104,6 +104,14 @@ pub struct InspectSource {
 }
 
 impl InspectSource {
+    /// A container whose image and engine are unknown.
+    pub fn new(container: Value) -> Self {
+        Self {
+            container,
+            ..Self::default()
+        }
+    }
+
     /// The image's `Config`, or null if the image is unknown.
     pub(super) fn image_config(&self) -> &Value {
         &self.image.as_ref().unwrap_or(&Value::Null)["Config"]

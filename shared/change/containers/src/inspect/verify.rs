@@ -181,9 +181,10 @@ mod tests {
 
     #[test]
     fn a_missing_volume_or_exposed_port_is_named() {
-        let source = |config: Value| InspectSource {
-            container: json!({"Id": "0123456789abcdef", "Config": config, "HostConfig": {}}),
-            ..InspectSource::default()
+        let source = |config: Value| {
+            InspectSource::new(
+                json!({"Id": "0123456789abcdef", "Config": config, "HostConfig": {}}),
+            )
         };
         let old = source(json!({"Volumes": {"/data": {}}, "ExposedPorts": {"80/tcp": {}}}));
         let sent = CreateRequest::from_source(&old);

@@ -104,17 +104,14 @@ mod tests {
 
     #[test]
     fn only_unconnected_additional_networks_are_missing() {
-        let old = InspectSource {
-            container: json!({
-                "Id": "0123456789abcdef", "Config": {}, "HostConfig": { "NetworkMode": "a" },
-                "NetworkSettings": { "Networks": {
-                    "b": { "NetworkID": "2", "IPAMConfig": { "IPv4Address": "10.0.0.2" } },
-                    "a": { "NetworkID": "1" },
-                    "c": { "NetworkID": "3" },
-                } }
-            }),
-            ..InspectSource::default()
-        };
+        let old = InspectSource::new(json!({
+            "Id": "0123456789abcdef", "Config": {}, "HostConfig": { "NetworkMode": "a" },
+            "NetworkSettings": { "Networks": {
+                "b": { "NetworkID": "2", "IPAMConfig": { "IPv4Address": "10.0.0.2" } },
+                "a": { "NetworkID": "1" },
+                "c": { "NetworkID": "3" },
+            } }
+        }));
         let old = CreateRequest::from_source(&old);
         let connected_to = |networks: Value| json!({ "NetworkSettings": { "Networks": networks } });
         let names = |current: &Value| -> Vec<String> {

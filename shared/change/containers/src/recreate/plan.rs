@@ -118,16 +118,15 @@ mod tests {
     #[test]
     fn a_running_container_with_rm_gets_a_restore_command() -> Result<(), RecreateError> {
         let volume = "a".repeat(64);
-        let source_with = |auto_remove, running| InspectSource {
-            container: json!({
+        let source_with = |auto_remove, running| {
+            InspectSource::new(json!({
                 "Id": "0123456789abcdef", "Name": "/web",
                 "Config": { "Image": "i", "AttachStdout": true, "AttachStderr": true,
                     "Volumes": { "/data": {} } },
                 "HostConfig": { "AutoRemove": auto_remove },
                 "Mounts": [{ "Type": "volume", "Name": volume, "Destination": "/data", "RW": true }],
                 "State": { "Running": running },
-            }),
-            ..InspectSource::default()
+            }))
         };
         let plan = |source: &InspectSource| Plan::new(source, CreateRequest::from_source(source));
         let command = plan(&source_with(true, true))?

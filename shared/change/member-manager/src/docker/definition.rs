@@ -50,10 +50,7 @@ pub(crate) fn request_unchanged(source: &InspectSource) -> Result<CreateRequest,
 /// Checks that the container can be re-created with new settings, by editing a copy of `inspect`.
 pub(crate) fn check_editable(inspect: &Value) -> Result<(), NotEditable> {
     check_complete(inspect)?;
-    let mut source = InspectSource {
-        container: inspect.clone(),
-        ..InspectSource::default()
-    };
+    let mut source = InspectSource::new(inspect.clone());
     edit(&mut source, |words| {
         words.apply_join_settings(&JoinSettings::default())
     })
@@ -103,14 +100,11 @@ mod tests {
 
     /// A container on the host's network, without inspect data for its image.
     fn source(config: Value) -> InspectSource {
-        InspectSource {
-            container: json!({
-                "Id": "0123456789abcdef", "Config": config,
-                "HostConfig": { "NetworkMode": "host", "Binds": ["/var/lib/etcd:/d:z"] },
-                "NetworkSettings": { "Networks": { "host": { "Aliases": null } } }
-            }),
-            ..InspectSource::default()
-        }
+        InspectSource::new(json!({
+            "Id": "0123456789abcdef", "Config": config,
+            "HostConfig": { "NetworkMode": "host", "Binds": ["/var/lib/etcd:/d:z"] },
+            "NetworkSettings": { "Networks": { "host": { "Aliases": null } } }
+        }))
     }
 
     fn body(source: &InspectSource) -> Value {

@@ -199,10 +199,7 @@ impl MemberManager for DockerNode {
             .ok_or_else(|| self.unexpected("the container is gone"))?;
         let id = current["Id"].as_str().unwrap_or_default();
         // An interrupted run may have created the container without connecting all its networks.
-        let saved_source = InspectSource {
-            container: saved.definition.clone(),
-            ..InspectSource::default()
-        };
+        let saved_source = InspectSource::new(saved.definition.clone());
         if saved.id.as_deref() != Some(id)
             && let Ok(request) = definition::request_unchanged(&saved_source)
         {

@@ -255,10 +255,6 @@ impl Step<Defrag> for Verify {
         StepId::Verify
     }
 
-    fn is_done(&self, _: &Defrag) -> bool {
-        false
-    }
-
     fn describe(&self, defrag: &Defrag) -> StepText {
         let effect = "Test a write, and check that all members hold the same data.";
         let command = defrag.candidate().etcdctl("endpoint hashkv --cluster");

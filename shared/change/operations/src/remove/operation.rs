@@ -276,10 +276,6 @@ impl Step<Removal> for Verify {
         StepId::Verify
     }
 
-    fn is_done(&self, _: &Removal) -> bool {
-        false
-    }
-
     fn describe(&self, removal: &Removal) -> StepText {
         let effect = "Check that no healthy member lists it any more, disarm its alarms and release the locks.";
         let commands = ["member list", "alarm list"].map(|words| removal.state.etcdctl(words));

@@ -281,10 +281,6 @@ impl Step<Promotion> for Verify {
         StepId::Verify
     }
 
-    fn is_done(&self, _: &Promotion) -> bool {
-        false
-    }
-
     fn describe(&self, promotion: &Promotion) -> StepText {
         StepText::new(
             "Check that all running members have the same leader and data, and release the lock.",

@@ -25,10 +25,6 @@ impl Step<Replacement> for Verify {
         StepId::Verify
     }
 
-    fn is_done(&self, _: &Replacement) -> bool {
-        false
-    }
-
     fn describe(&self, Replacement { state, .. }: &Replacement) -> StepText {
         StepText {
             effect: "Check that the new member is healthy and that all running members have the \

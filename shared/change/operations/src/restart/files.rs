@@ -10,7 +10,7 @@ use engine::Context;
 use etcd_files::EntryId;
 use machine::Machine;
 use member_manager::view::NodeView;
-use model::{MemberObservation, Observation, Probe, ProcessKind, ProcessObservation, ProcessState};
+use model::{MemberObservation, Observation, ProcessKind, ProcessObservation, ProcessState};
 
 use crate::nodes::{self, ReachedNode};
 
@@ -100,25 +100,12 @@ async fn leader_has_entry(
 /// Describes a member whose container an interrupted run has renamed, so that no observation shows it.
 fn absent_process(node_view: &NodeView) -> ProcessObservation {
     ProcessObservation {
-        kind: ProcessKind::DockerContainer,
-        name: node_view.place.clone(),
-        id: None,
-        seen_on: String::new(),
-        node: None,
-        image: None,
-        state: ProcessState::Exited,
         state_text: node_view.runtime_text.clone(),
-        exit_code: None,
-        oom_killed: false,
-        restart_count: None,
-        started_at: None,
-        finished_at: None,
-        error: None,
-        restart_policy: None,
         config: node_view.settings.clone(),
-        log: Probe::NotTried,
-        pod: None,
-        setup: model::ProcessSetup::default(),
-        host: None,
+        ..ProcessObservation::new(
+            ProcessKind::DockerContainer,
+            node_view.place.clone(),
+            ProcessState::Exited,
+        )
     }
 }

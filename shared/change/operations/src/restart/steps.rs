@@ -184,10 +184,6 @@ impl Step<Restart> for Verify {
         StepId::Verify
     }
 
-    fn is_done(&self, _: &Restart) -> bool {
-        false
-    }
-
     fn describe(&self, _: &Restart) -> StepText {
         StepText::new("Compare the data of the healthy members.", [])
     }

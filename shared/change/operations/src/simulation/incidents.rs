@@ -24,10 +24,7 @@ fn at_quota(voters: usize, is_full: bool) -> (World, usize) {
     for node in &mut world.nodes {
         (node.quota, node.running_quota) = (quota, quota);
     }
-    let alarm = Alarm {
-        member_id: world.member_list[0].id,
-        kind: AlarmKind::NoSpace,
-    };
+    let alarm = Alarm::new(world.member_list[0].id, AlarmKind::NoSpace);
     world.alarms.extend(is_full.then_some(alarm));
     (world, voters)
 }
@@ -39,10 +36,9 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
         Kind::Replace => {
             // The leader is running, and its alarm prevents the lock in etcd.
             let mut corrupt_leader = world.clone();
-            corrupt_leader.alarms.push(Alarm {
-                member_id: corrupt_leader.leader,
-                kind: AlarmKind::Corrupt,
-            });
+            corrupt_leader
+                .alarms
+                .push(Alarm::new(corrupt_leader.leader, AlarmKind::Corrupt));
             world.corrupt(1);
             vec![(world, 3), (corrupt_leader, 3)]
         }
@@ -54,10 +50,9 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
                 restarts_automatically: false,
                 ..destroyed_node.nodes[1].clone()
             };
-            destroyed_node.alarms.push(Alarm {
-                member_id: destroyed_node.leader,
-                kind: AlarmKind::NoSpace,
-            });
+            destroyed_node
+                .alarms
+                .push(Alarm::new(destroyed_node.leader, AlarmKind::NoSpace));
             vec![(destroyed_node, 2), (world, 2), (World::new(2), 1)]
         }
         Kind::Defrag => {
@@ -66,10 +61,8 @@ pub fn incidents(kind: Kind) -> Vec<(World, usize)> {
                 .iter_mut()
                 .for_each(|node| node.is_fragmented = true);
             let mut full = world.clone();
-            full.alarms.push(Alarm {
-                member_id: full.leader,
-                kind: AlarmKind::NoSpace,
-            });
+            full.alarms
+                .push(Alarm::new(full.leader, AlarmKind::NoSpace));
             vec![(world, 3), (full, 3), at_quota(3, true), at_quota(1, false)]
         }
         Kind::Restart => {

@@ -34,10 +34,6 @@ impl<O: ClusterOperation> Step<O> for Observe {
         true
     }
 
-    fn is_done(&self, _: &O) -> bool {
-        false
-    }
-
     fn describe(&self, operation: &O) -> StepText {
         StepText::new(&self.effect, [operation.context().options.health_command()])
     }

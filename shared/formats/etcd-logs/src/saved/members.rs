@@ -10,13 +10,11 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::Section;
-use super::file::Members;
-use super::file::read_file;
+use super::file::{Members, read_file};
 use super::input::BlockFilter;
 use super::segment::join_by_member;
 use crate::catalogue::{Catalogue, Platform};
-use crate::diagnosis::LogDiagnosis;
-use crate::diagnosis::{Note, Verdict};
+use crate::diagnosis::{LogDiagnosis, Note, Verdict};
 use crate::error::LogError;
 use crate::line::sanitize;
 use crate::scan::{Scan, Scanner};

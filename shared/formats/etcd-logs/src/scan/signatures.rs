@@ -20,8 +20,7 @@ use crate::catalogue::{
 };
 use crate::format::Record;
 use crate::line::{Format, Level, sanitize};
-use crate::wrapper::Producer;
-use crate::wrapper::{is_etcd_source, names_etcd, names_other_pod};
+use crate::wrapper::{Producer, is_etcd_source, names_etcd, names_other_pod};
 
 /// Of several matching signatures, the one with the lowest `rank` is the cause. A fatal signature with a rank
 /// up to this value always ends etcd, whatever the line's log level.

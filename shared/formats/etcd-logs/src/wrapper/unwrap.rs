@@ -8,10 +8,8 @@ use jiff::Timestamp;
 
 use super::{is_etcd_source, names_etcd};
 use super::{journald, prefix, runtime};
-use crate::format::Header;
-use crate::format::Record;
-use crate::line::Format;
-use crate::line::{Wrapper, truncate};
+use crate::format::{Header, Record};
+use crate::line::{Format, Wrapper, truncate};
 use crate::matching::MAX_SEARCHED_BYTES;
 
 const MAX_WRAPPERS: usize = 6;

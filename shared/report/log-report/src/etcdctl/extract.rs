@@ -191,10 +191,9 @@ fn add_row(output: &mut EtcdctlOutput, row: Row, retry_lines: &[&str]) {
             if let Err(error) = &health
                 && let Some(kinds) = error.strip_prefix("Active Alarm(s):")
             {
-                let alarms = kinds.split_whitespace().map(|kind| Alarm {
-                    member_id: NO_MEMBER,
-                    kind: alarm_kind(kind),
-                });
+                let alarms = kinds
+                    .split_whitespace()
+                    .map(|kind| Alarm::new(NO_MEMBER, alarm_kind(kind)));
                 output.alarms.extend(alarms);
                 health = Ok(());
             }

@@ -32,10 +32,7 @@ pub(super) fn parse_alarms(text: &str) -> Vec<Alarm> {
         if let Some(id) = word.strip_prefix("memberID:") {
             member_id = MemberId(id.parse().unwrap_or(0));
         } else if let Some(kind) = word.strip_prefix("alarm:") {
-            alarms.push(Alarm {
-                member_id: std::mem::take(&mut member_id),
-                kind: alarm_kind(kind),
-            });
+            alarms.push(Alarm::new(std::mem::take(&mut member_id), alarm_kind(kind)));
         }
     }
     alarms

@@ -74,10 +74,7 @@ impl<'t> Table<'t> {
         }
         let member_id = cell("MEMBER")?.parse().ok()?;
         if let Some(kind) = cell("ALARM") {
-            return Some(Row::Alarm(Alarm {
-                member_id,
-                kind: alarm_kind(kind),
-            }));
+            return Some(Row::Alarm(Alarm::new(member_id, alarm_kind(kind))));
         }
         let raft_term = number("RAFT TERM")?;
         let errors = words.iter().skip(1).filter(|it| it.contains(':'));

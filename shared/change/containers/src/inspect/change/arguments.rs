@@ -289,10 +289,7 @@ mod tests {
 
     fn source(entrypoint: &[&str], cmd: &[&str], env: &[&str]) -> InspectSource {
         let config = json!({ "Entrypoint": entrypoint, "Cmd": cmd, "Env": env });
-        InspectSource {
-            container: json!({ "Config": config }),
-            ..InspectSource::default()
-        }
+        InspectSource::new(json!({ "Config": config }))
     }
 
     fn entrypoint_cmd_env(source: &InspectSource) -> (Vec<&str>, Vec<&str>, Vec<&str>) {

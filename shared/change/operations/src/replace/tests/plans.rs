@@ -177,10 +177,7 @@ fn a_new_member_that_etcd_marks_corrupt_is_replaced_in_turn() {
         old_id: Some(id(8)),
     });
     assert_eq!(state.id_to_remove(), None);
-    let alarm = Alarm {
-        member_id: id(2),
-        kind: AlarmKind::Corrupt,
-    };
+    let alarm = Alarm::new(id(2), AlarmKind::Corrupt);
     state.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
     assert_eq!(state.id_to_remove(), Some(id(2)));
 }

@@ -133,20 +133,14 @@ fn each_state_is_refused_for_its_own_reason() {
             RefusalId::Nospace,
             ids_after(&|state| {
                 state.observation.access.distribution = Some(model::Distribution::K3s);
-                let alarm = Alarm {
-                    member_id: id(1),
-                    kind: AlarmKind::NoSpace,
-                };
+                let alarm = Alarm::new(id(1), AlarmKind::NoSpace);
                 state.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
             }),
         ),
         (
             RefusalId::CorruptSurvivor,
             ids_after(&|state| {
-                let alarm = Alarm {
-                    member_id: id(3),
-                    kind: AlarmKind::Corrupt,
-                };
+                let alarm = Alarm::new(id(3), AlarmKind::Corrupt);
                 state.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
             }),
         ),
@@ -242,10 +236,7 @@ fn one_of_two_cannot_be_stopped_while_the_cluster_works() {
 #[test]
 fn an_alarm_of_a_removed_member_is_no_refusal() {
     let mut removed = state(vec![healthy(1), healthy(3)]);
-    let alarm = Alarm {
-        member_id: id(2),
-        kind: AlarmKind::NoSpace,
-    };
+    let alarm = Alarm::new(id(2), AlarmKind::NoSpace);
     removed.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
     let found = refusal_ids(&removed);
     assert!(!found.contains(&RefusalId::Nospace), "{found:?}");

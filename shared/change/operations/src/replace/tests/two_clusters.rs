@@ -3,8 +3,7 @@
 
 use std::time::Duration;
 
-use diagnosis::view::ClusterView;
-use diagnosis::view::{InitialPeers, Target};
+use diagnosis::view::{ClusterView, InitialPeers, Target};
 use engine::endpoints::{of_cluster, of_other_clusters};
 use model::ClusterId;
 use model::{

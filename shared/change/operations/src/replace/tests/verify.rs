@@ -14,10 +14,7 @@ fn state_with_alarms(alarms: &[(MemberId, AlarmKind)]) -> TargetState {
     let mut state = state(vec![healthy(1), healthy(2), healthy(3)]);
     let alarms: Vec<Alarm> = alarms
         .iter()
-        .map(|(member_id, kind)| Alarm {
-            member_id: *member_id,
-            kind: *kind,
-        })
+        .map(|(member_id, kind)| Alarm::new(*member_id, *kind))
         .collect();
     for member in &mut state.observation.members {
         member.alarms = Probe::answered(alarms.clone(), Duration::ZERO);

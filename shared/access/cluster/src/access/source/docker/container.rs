@@ -5,8 +5,8 @@
 use etcd_api::config::certificate_paths;
 use jiff::Timestamp;
 use model::{
-    ConfiguredLimit, EtcdConfig, Probe, ProcessKind, ProcessObservation, ProcessSetup,
-    ProcessState, Resource,
+    ConfiguredLimit, EtcdConfig, ProcessKind, ProcessObservation, ProcessSetup, ProcessState,
+    Resource,
 };
 use serde_json::Value;
 
@@ -220,13 +220,9 @@ pub fn process_from_inspect(inspect: &Value, seen_on: &str) -> ProcessObservatio
     };
     let name = inspect["Name"].as_str().unwrap_or_default();
     ProcessObservation {
-        kind: ProcessKind::DockerContainer,
-        name: name.trim_start_matches('/').to_owned(),
         id: text(&inspect["Id"]),
         seen_on: seen_on.to_owned(),
-        node: None,
         image: text(&inspect["Config"]["Image"]),
-        state: process_state,
         state_text,
         exit_code: exit_code.filter(|code| has_exited || *code != 0),
         oom_killed: flag("OOMKilled"),
@@ -236,14 +232,16 @@ pub fn process_from_inspect(inspect: &Value, seen_on: &str) -> ProcessObservatio
         error: text(&state["Error"]),
         restart_policy: text(&inspect["HostConfig"]["RestartPolicy"]["Name"]),
         config: config_from_inspect(inspect),
-        log: Probe::NotTried,
-        pod: None,
         setup: ProcessSetup {
             limits: limits(inspect),
             compose_project: text(&inspect["Config"]["Labels"]["com.docker.compose.project"]),
             ..ProcessSetup::default()
         },
-        host: None,
+        ..ProcessObservation::new(
+            ProcessKind::DockerContainer,
+            name.trim_start_matches('/').to_owned(),
+            process_state,
+        )
     }
 }
 
