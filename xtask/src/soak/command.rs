@@ -39,18 +39,14 @@ impl Soak {
         for entry in chosen {
             printer.note(&format!("{}: {}", entry.name, entry.what));
             let begun = Instant::now();
-            let passed = cargo(entry.cargo, entry.env)?;
+            let passed = cargo(&entry.arguments(), entry.env)?;
             is_good &= passed;
             let minutes = begun.elapsed().as_secs_f64() / 60.0;
             let result = if passed { "passed" } else { "FAILED" };
             lines.push([entry.name.into(), format!("{minutes:.1} min   {result}")]);
         }
         printer.data(&draw(&[Align::Left(22), Align::Right(19)], 1, lines));
-        Ok(if is_good {
-            ExitCode::SUCCESS
-        } else {
-            ExitCode::FAILURE
-        })
+        Ok(ExitCode::from(u8::from(!is_good)))
     }
 }
 
