@@ -9,8 +9,8 @@ use std::path::{Path, PathBuf};
 
 use cluster::access::Topology;
 use engine::journal::{Entry, JOURNAL_FILE, Outcome, load_definition, load_runs};
+use member_manager::view::{LockHolder, MemberDefinition, RunRecord};
 use model::MetricSample;
-use node::view::{LockHolder, MemberDefinition, RunRecord};
 use serde_json::Value;
 
 fn fixture(name: &str) -> PathBuf {

@@ -59,7 +59,7 @@ fn engines(stand: &Stand, count: usize) -> String {
 #[track_caller]
 fn run(stand: &Stand, arguments: &str, code: i32, phrases: &[&str]) {
     let output = Output::of(stand.command(&[]).args(shlex::split(arguments).unwrap()));
-    let text = output.stdout + &output.stderr;
+    let text = output.text();
     println!("$ etcd-replace {arguments}\n{text}");
     output.assert_exit(code, &[]);
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");

@@ -114,6 +114,5 @@ impl Workstation {
 /// Runs the command, checks its exit code and that it prints each phrase, and returns its output.
 #[track_caller]
 pub fn expect(command: &mut Command, code: i32, phrases: &[&str]) -> String {
-    println!("$ {command:?}");
     lab::Output::of(command).expect(code, phrases)
 }

@@ -129,7 +129,7 @@ impl Wine {
             self.command("pwsh")
                 .args(["-Command", &format!("{line}; exit $LASTEXITCODE")]),
         );
-        let text = output.stdout + &output.stderr;
+        let text = output.text();
         println!("PS> {line}\n{text}");
         output.assert_exit(code, &[]);
         assert!(text.contains(phrase), "{phrase:?} is missing");
