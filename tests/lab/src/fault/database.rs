@@ -7,8 +7,6 @@ use super::change::{db, edit_stopped, label};
 use super::fault_type::Fault;
 use super::settled;
 use crate::error::{LabError, Result};
-use crate::lab_type::Lab;
-use crate::node::Node;
 use crate::process;
 use crate::run::Run;
 use crate::wait::{self, PATIENCE};

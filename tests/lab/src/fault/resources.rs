@@ -7,9 +7,7 @@ use super::change::{db, edit_stopped, label};
 use super::disk::{Limits, limit_writes, put_data_on_loop};
 use super::fault_type::Fault;
 use super::settled;
-use crate::error::{LabError, Result};
-use crate::lab_type::Lab;
-use crate::node::Node;
+use crate::error::LabError;
 use crate::process;
 use crate::wait::{self, PATIENCE};
 

@@ -12,7 +12,6 @@ use super::change::edit_stopped;
 use super::fault_type::Fault;
 use super::settled;
 use crate::error::{LabError, Result};
-use crate::lab_type::Lab;
 use crate::node::Node;
 
 pub(super) const FAULTS: &[Fault] = &[

@@ -9,7 +9,6 @@ use serde_json::{Value, json};
 
 use super::{ApiStandIn, TOKEN};
 use crate::error::{LabError, Result};
-use crate::files;
 
 /// A home directory with a kubeconfig and the settings files of its contexts.
 #[derive(Debug)]
@@ -72,7 +71,8 @@ impl Workstation {
     pub fn write(&self, file: &str, contents: &Value) -> Result<()> {
         let path = self.path(file);
         fs::create_dir_all(path.parent().unwrap_or(Path::new(".")))
-            .and_then(|()| files::write(&path, format!("{contents:#}\n")))
+            .and_then(|()| fs::write(&path, format!("{contents:#}\n")))
+            .map_err(LabError::file("write", &path))
     }
 
     /// The path of a file in the home directory.

@@ -47,10 +47,10 @@ pub(crate) fn prepare(
         "var-log",
         "var-lib/docker",
     ] {
-        files::create_dir(&node.folder().join(part))?;
+        files::create_dir(node.folder().join(part))?;
     }
     if node.kind == Kind::Rke1 {
-        files::create_dir(&node.host_path("/etc/kubernetes/ssl"))?;
+        files::create_dir(node.host_path("/etc/kubernetes/ssl"))?;
     }
     // etcd wants its data folder closed, and says so in its log otherwise.
     files::set_mode(node.data_dir(), 0o700)?;

@@ -31,7 +31,7 @@ impl SshKeys {
     /// Makes both keys.
     pub(crate) fn make(lab: &Path) -> Result<Self> {
         let folder = lab.join("ssh");
-        super::engine::folder(&folder)?;
+        files::create_dir(&folder)?;
         for name in ["user", "host"] {
             Run::new("ssh-keygen")
                 .args([
@@ -85,7 +85,7 @@ impl SshKeys {
         let config_path = lab.join("ssh_config");
         files::write(&config_path, config)?;
         let bin = lab.join("bin");
-        super::engine::folder(&bin)?;
+        files::create_dir(&bin)?;
         let ssh = which::which("ssh").unwrap_or_else(|_| PathBuf::from("/usr/bin/ssh"));
         write_program(
             &bin.join("ssh"),
@@ -101,7 +101,7 @@ impl SshKeys {
     pub(crate) fn install(&self, node: &Node) -> Result<()> {
         add_users(node)?;
         let ssh = node.host_path("/etc/ssh");
-        super::engine::folder(&ssh)?;
+        files::create_dir(&ssh)?;
         let host_key = ssh.join("host_key");
         fs::copy(self.folder.join("host"), &host_key).map_err(LabError::file("copy", &host_key))?;
         files::set_mode(&host_key, 0o600)?;
@@ -128,11 +128,11 @@ impl SshKeys {
 }
 
 fn add_users(node: &Node) -> Result<()> {
-    super::engine::folder(&node.host_path("/etc/pam.d"))?;
+    files::create_dir(node.host_path("/etc/pam.d"))?;
     let write = |file: &str, text: &str| files::write(node.host_path(file), text);
     // With the host's /root as its home, every login would run the developer's shell start-up files,
     // which can be slow or block on a lock.
-    super::engine::folder(&node.host_path("/var/lib/home/root"))?;
+    files::create_dir(node.host_path("/var/lib/home/root"))?;
     let accounts = fs::read_to_string(node.host_path("/etc/passwd")).unwrap_or_default();
     write(
         "/etc/passwd",
@@ -140,7 +140,7 @@ fn add_users(node: &Node) -> Result<()> {
     )?;
     for ((user, hash), id) in USERS.into_iter().zip(61_000..) {
         let home = format!("/var/lib/home/{user}");
-        super::engine::folder(&node.host_path(&home))?;
+        files::create_dir(node.host_path(&home))?;
         for (file, fields) in [
             ("/etc/passwd", format!("x:{id}:65534::{home}:/bin/bash")),
             ("/etc/shadow", format!("{hash}:19000:0:99999:7:::")),
