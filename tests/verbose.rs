@@ -102,7 +102,7 @@ fn the_log_has_every_kind_of_event_and_no_secret() {
             "refusal: target-healthy",
             "plan: step",
             "member add (",
-            "step verify (",
+            "s step verify",
         ],
     );
 }
