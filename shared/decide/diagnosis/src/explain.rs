@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use base::error::ShownError;
+use base::table::{Align::Left, draw};
 use etcd_logs::Catalogue;
 use planner::RefusalId;
 
@@ -34,14 +35,21 @@ pub fn explain(id: &str) -> Result<String, ShownError> {
 /// Every id with its title, rules first.
 pub fn explain_list() -> Result<String, ShownError> {
     let mut out = String::from("Findings from the health check:\n");
-    for (_, rule) in rules::catalogue() {
-        let severity = rule.severity.to_string();
-        let _ = writeln!(out, "  {:26}  {severity:<8}  {}", rule.id, rule.title);
-    }
+    out += &draw(
+        &[Left(0), Left(26), Left(8), Left(0)],
+        2,
+        rules::catalogue().map(|(_, rule)| {
+            ["", rule.id, &rule.severity.to_string(), rule.title].map(str::to_owned)
+        }),
+    );
     out.push_str("\nRefusals of kubectl etcd-replace:\n");
-    for id in RefusalId::ALL {
-        let _ = writeln!(out, "  {id:26}  {}", id.title());
-    }
+    out += &draw(
+        &[Left(0), Left(26), Left(0)],
+        2,
+        RefusalId::ALL
+            .iter()
+            .map(|id| ["", id.as_str(), id.title()]),
+    );
     out.push_str("\nLog signatures:\n");
     out.push_str(&etcd_logs::explain_list(signatures()?));
     Ok(out)
