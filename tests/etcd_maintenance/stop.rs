@@ -2,10 +2,10 @@
 
 //! `stop`, and the operations that follow it.
 
+use lab::User;
 use lab::{Lab, LabSpec, ServiceLab, Style};
 
 use crate::repair_site::{Fault, Site};
-use crate::user::User;
 
 const ENDED: &str = "its process has ended";
 
@@ -58,7 +58,7 @@ fn services_are_stopped_only_for_a_reason() {
 fn containers_keep_their_data_and_their_restart_policy() {
     let lab = Lab::temporary(LabSpec::named("stop-docker").without_api()).unwrap();
     let mut user = User::new(lab.docker_flags().join(" "), &lab.ssh().wrapper_folder);
-    user.timeouts = ["3s", "6s"];
+    user.timeouts = Some(["3s", "6s"]);
     let (node, data) = (lab.node(2), lab.node(2).data_dir());
     let run = |verb, code, phrase| {
         run(
@@ -114,7 +114,7 @@ fn a_static_pod_is_stopped_and_replaced() {
         format!("--ssh ubuntu@{}", lab.node(0).address),
         &lab.ssh().wrapper_folder,
     );
-    user.timeouts = ["4s", "8s"];
+    user.timeouts = Some(["4s", "8s"]);
     let data = lab.node(2).data_dir();
     lab::fault::Fault::named("process-paused")
         .unwrap()
