@@ -9,9 +9,7 @@ use etcd_api::{Endpoint, is_loopback_or_wildcard};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Container, ContainerStateTerminated, ContainerStatus, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
-use model::{
-    EtcdConfig, PodFacts, Probe, ProcessKind, ProcessObservation, ProcessState, Termination,
-};
+use model::{EtcdConfig, PodFacts, ProcessKind, ProcessObservation, ProcessState, Termination};
 
 use super::command_line;
 use crate::pods::ContainerRef;
