@@ -61,16 +61,7 @@ fn an_unfinished_run_matches_its_record_and_lock_on_the_node() {
 
 #[test]
 fn the_caches_are_read() {
-    let first = |name| {
-        read(
-            fs::read_dir(fixture(name))
-                .unwrap()
-                .next()
-                .unwrap()
-                .unwrap()
-                .path(),
-        )
-    };
+    let first = |name| read(lab::paths_in(fixture(name)).next().unwrap());
     assert_eq!(
         parse_whole::<Topology>(&first("cache/topology"))
             .members

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use http::uri::PathAndQuery;
 use hyper_util::rt::TokioIo;
-use lab::{Leash, PATIENCE, until};
+use lab::Leash;
 use sha2::{Digest as _, Sha256};
 use tokio::net::UnixStream;
 use tonic::Request;
@@ -60,10 +60,7 @@ impl Containerd {
             _process: Leash::from(process.unwrap()),
             folder,
         };
-        until("containerd's answer", PATIENCE, || {
-            containerd.ctr(&["images", "ls"])
-        })
-        .unwrap();
+        lab::eventually("containerd's answer", || containerd.ctr(&["images", "ls"]));
         let archive = image_archive(containerd.folder.path());
         let archive = archive.to_str().unwrap();
         containerd.ctr(&["images", "import", archive]).unwrap();

@@ -8,7 +8,6 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use db_report::{KeyContent, Verdict, render};
-use lab::{PATIENCE, until};
 use serde_json::{Value, json};
 
 use crate::agreement::check;
@@ -167,15 +166,12 @@ fn a_compaction_may_remove_the_newest_records() {
             delete(&etcd);
             etcd.compact(etcd.revision());
             // The compaction's last commit can follow its response.
-            until("the end of the compaction", PATIENCE, || {
+            lab::eventually("the end of the compaction", || {
                 let report = check(&db_of(&data));
                 let content = report.state.and_then(|state| state.content);
                 let is_done = content.is_some_and(|content| !content.compaction_unfinished);
-                (is_done && !report.changed_while_read)
-                    .then_some(())
-                    .ok_or(String::new())
-            })
-            .unwrap();
+                lab::require(is_done && !report.changed_while_read, String::new())
+            });
             copy_dir(&data, &copy);
             let content = assert_sound(&copy);
             let ends_early = content.last_revision < Some(content.compact_revision);

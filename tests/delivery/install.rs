@@ -30,10 +30,7 @@ fn kubectl_and_docker_run_what_was_installed_and_call_it_by_their_names() {
             .run("bash", &["-c", &format!("{by_name} --help")])
             .good();
         help.assert_stdout(&format!("Usage: {file}"));
-        assert!(
-            !help.stdout.contains(&format!("kubectl {plugin}")),
-            "{help:?}"
-        );
+        lab::assert_lacks(&help.stdout, &format!("kubectl {plugin}"));
         // A dash instead of the underscore would answer to three words.
         let wrong = stranger.run("kubectl", &[&plugin.replace('-', " "), "--help"]);
         assert_ne!(wrong.code, Some(0), "{wrong:?}");
@@ -48,10 +45,9 @@ fn kubectl_and_docker_run_what_was_installed_and_call_it_by_their_names() {
     help.assert_stdout("Usage: docker-inspect-run");
 
     let page = prefix.join("share/man/man1/kubectl-etcd-replace-node.1");
-    assert!(
-        fs::read_to_string(page)
-            .expect("a page")
-            .contains(".TH kubectl-etcd-replace-node")
+    lab::assert_contains(
+        &fs::read_to_string(page).expect("a page"),
+        ".TH kubectl-etcd-replace-node",
     );
 }
 

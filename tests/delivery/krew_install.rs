@@ -3,7 +3,6 @@
 //! `cargo xtask install --krew`. No package has krew, so a stand-in is used unless the variable
 //! `KREW` names a real binary.
 
-use std::fs;
 use std::os::unix::fs::symlink;
 
 use lab::Output;
@@ -53,11 +52,9 @@ fn one_command_installs_and_reinstalls_through_krew() {
     let krew = std::env::var_os("KREW").unwrap_or_else(|| STAND_IN.into());
     symlink(krew, stranger.file("tools/kubectl-krew")).expect("a link");
     install().good();
-    assert!(
-        install()
-            .good()
-            .stderr
-            .contains("replacing the installed etcd-health")
+    lab::assert_contains(
+        &install().good().stderr,
+        "replacing the installed etcd-health",
     );
     works(&stranger);
 }
@@ -79,16 +76,7 @@ fn the_index_is_a_git_repository_with_every_manifest() {
             ],
         )
         .good();
-    let mut names: Vec<String> = fs::read_dir(clone.join("plugins"))
-        .expect("plugins")
-        .map(|entry| {
-            entry
-                .expect("an entry")
-                .file_name()
-                .to_string_lossy()
-                .into_owned()
-        })
-        .collect();
+    let mut names: Vec<String> = lab::names_in(clone.join("plugins")).collect();
     names.sort();
     assert_eq!(
         names,

@@ -15,11 +15,8 @@ fn refused(out: &Output, code: i32, what: &str) {
         .collect();
     assert_eq!(errors.len(), 1, "{}", out.stderr);
     assert!(errors[0].contains(what), "{}", out.stderr);
-    assert!(
-        !out.stderr.contains("panicked") && !out.stderr.contains("src/"),
-        "{}",
-        out.stderr
-    );
+    lab::assert_lacks(&out.stderr, "panicked");
+    lab::assert_lacks(&out.stderr, "src/");
 }
 
 fn host(address: &str) -> Output {

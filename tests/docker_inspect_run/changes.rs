@@ -169,11 +169,8 @@ fn secrets_are_masked_in_every_format() {
     for format in ["shell", "argv", "compose", "json"] {
         let out = tool(engine, &["--redact", "-o", format, &name]);
         out.assert_exit(0, &[]);
-        assert!(
-            !out.stdout.contains("hunter2") && !out.stderr.contains("hunter2"),
-            "{}",
-            out.stdout
-        );
+        lab::assert_lacks(&out.stdout, "hunter2");
+        lab::assert_lacks(&out.stderr, "hunter2");
         out.assert_stdout("REDACTED");
         out.assert_stderr("1 value is redacted");
     }
@@ -198,10 +195,8 @@ fn what_is_said_beside_the_command_shows_no_secret_either() {
     let out = tool(engine, &words);
     out.assert_stdout("Config.Env[DB_PASSWORD]: \"REDACTED\" -> \"REDACTED\"");
     for text in [&out.stdout, &out.stderr] {
-        assert!(
-            !text.contains("hunter2") && !text.contains("swordfish"),
-            "{text}"
-        );
+        lab::assert_lacks(&text, "hunter2");
+        lab::assert_lacks(&text, "swordfish");
     }
     for one in [&name, &other] {
         engine.remove(one);

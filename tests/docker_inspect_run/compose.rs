@@ -220,12 +220,7 @@ fn a_file_of_every_field_with_hostile_strings_is_read_as_it_was() {
         let service = &shown["services"]["all"];
         // What it shows is a file again, with the dollars doubled.
         let plain = |value: &serde_json::Value| value.as_str().unwrap().replace("$$", "$");
-        let command: Vec<String> = service["command"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .map(plain)
-            .collect();
+        let command: Vec<String> = lab::items(&service["command"]).map(plain).collect();
         assert_eq!(command, words, "{}", engine.name);
         for (at, word) in words.iter().enumerate() {
             assert_eq!(plain(&service["environment"][format!("V{at}")]), *word);

@@ -266,11 +266,7 @@ impl Clients {
         let path = file.path().to_str().unwrap();
         // From 3.5 on, each snapshot commits a transaction, so only the contents can be equal.
         let tool = binaries.etcdutl.unwrap_or(binaries.etcdctl);
-        let contents = || {
-            Run::new(&tool)
-                .args(["snapshot", "status", "-wjson", path])
-                .succeed()
-        };
+        let contents = || Run::new(&tool).call(["snapshot", "status", "-wjson", path]);
         eventually(async || {
             let theirs = (self.theirs(&["snapshot", path]), contents());
             let mut stream = self.ours.snapshot().await.unwrap();
@@ -358,7 +354,7 @@ impl Clients {
             "user grant-role root root",
             "auth enable",
         ] {
-            cluster.etcdctl(0).args(command.split(' ')).succeed();
+            cluster.etcdctl(0).call(command.split(' '));
         }
         self.same_error(self.ours.read(false).await, &["read"]);
         let rejected = self.ours.authenticate("root", "wrong").await;

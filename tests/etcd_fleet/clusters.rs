@@ -25,7 +25,7 @@ fn cluster_without(killed: usize) -> EtcdProcesses {
                 .done()
                 .unwrap()
                 .stdout;
-            status.contains("no leader").then_some(()).ok_or(status)
+            lab::require(status.contains("no leader"), status)
         });
     }
     cluster
@@ -193,7 +193,7 @@ fn the_alert_rules_pass_their_tests() {
         env!("CARGO_MANIFEST_DIR"),
         "/../../tests/etcd_fleet/alerts_test.yaml"
     );
-    promtool().args(["test", "rules", tests]).succeed();
+    promtool().call(["test", "rules", tests]);
 }
 
 #[test]
@@ -215,11 +215,7 @@ fn one_cluster_is_never_reported_under_another_name() {
         entry(&output, "eu:prod")["error"]["id"],
         "settings-ambiguous"
     );
-    assert!(
-        entry(&output, "typo")["summary"]
-            .to_string()
-            .contains("typo.yaml")
-    );
+    lab::assert_contains(&entry(&output, "typo")["summary"], "typo.yaml");
 
     let socket = workstation.path("docker.sock").display().to_string();
     for [flag, value] in [

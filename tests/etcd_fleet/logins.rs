@@ -140,10 +140,7 @@ fn a_plugin_that_kuberc_forbids_is_not_run() {
     for selection in ["--context=prod", "--all-contexts"] {
         let output = health(&workstation, &[selection]);
         output.assert_exit(1, &[]);
-        assert!(
-            format!("{output:?}").contains("does not allow"),
-            "{output:?}"
-        );
+        lab::assert_contains(&format!("{output:?}"), "does not allow");
     }
     assert!(!workstation.path("calls").exists());
     let allow = json!({ "credentialPluginPolicy": "Allowlist", "credentialPluginAllowlist": [{ "command": "sh" }] });

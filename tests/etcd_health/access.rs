@@ -88,10 +88,7 @@ fn a_file_per_context_keeps_the_engines() {
         report["observation"]["access"]["via"], "docker",
         "{answer:?}"
     );
-    let processes: Vec<&str> = report["observation"]["members"]
-        .as_array()
-        .expect("members")
-        .iter()
+    let processes: Vec<&str> = lab::items(&report["observation"]["members"])
         .filter_map(|m| m["process"]["state_text"].as_str())
         .collect();
     assert_eq!(
@@ -155,8 +152,6 @@ fn the_topology_cache_holds_no_secret() {
         .collect();
     assert_eq!(files.len(), 1);
     let text = std::fs::read_to_string(files[0].path()).expect("readable");
-    assert!(
-        text.contains("etcd-n1") && !text.contains("PRIVATE"),
-        "{text}"
-    );
+    assert_contains(&text, "etcd-n1");
+    lab::assert_lacks(&text, "PRIVATE");
 }

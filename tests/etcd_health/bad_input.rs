@@ -276,11 +276,7 @@ fn engines_that_cannot_be_used() {
 fn a_managed_cluster_shows_no_etcd() {
     let lab = lab_to_look_at();
     let kubectl = |args: &[&str]| {
-        lab.kubectl()
-            .expect("kubectl")
-            .args(args)
-            .ok()
-            .expect("kubectl succeeds");
+        lab.kubectl_with(args).ok().expect("kubectl succeeds");
     };
     // Worker nodes only, as a provider's clusters look from inside.
     kubectl(&[

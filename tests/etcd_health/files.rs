@@ -6,12 +6,7 @@
 fn every_file_of_this_folder_is_part_of_the_run() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/etcd_health");
     let main = std::fs::read_to_string(format!("{folder}/main.rs")).expect("main.rs");
-    for entry in std::fs::read_dir(folder).expect("the folder") {
-        let name = entry
-            .expect("an entry")
-            .file_name()
-            .into_string()
-            .expect("a name");
+    for name in lab::names_in(folder) {
         let Some(module) = name.strip_suffix(".rs") else {
             continue;
         };

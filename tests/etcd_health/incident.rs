@@ -30,10 +30,7 @@ fn says_the_incident(answer: &Output, lab: &Lab) {
     assert_contains(&evidence, "multiple references");
     let commands = top["remedy"]["commands"].to_string();
     assert_contains(&commands, &format!("kubectl etcd-replace node {BROKEN}"));
-    let healthy: Vec<&str> = report["members"]
-        .as_array()
-        .expect("members")
-        .iter()
+    let healthy: Vec<&str> = lab::items(&report["members"])
         .filter(|m| m["health"]["state"] == "healthy")
         .filter_map(|m| m["label"].as_str())
         .collect();
@@ -45,10 +42,7 @@ fn says_the_incident(answer: &Output, lab: &Lab) {
 fn it_is_named_from_docker_alone() {
     let lab = lab();
     break_it(&lab);
-    let answer = Run::new()
-        .args(lab.docker_flags())
-        .args(["--read-db", "-o", "json"])
-        .run();
+    let answer = Run::check(lab.docker_flags(), &["--read-db", "-o", "json"]);
     says_the_incident(&answer, &lab);
     let evidence = answer.json()["findings"][0]["evidence"].to_string();
     assert!(
@@ -79,10 +73,7 @@ fn from_flags_alone_the_member_is_down_and_the_verdict_degraded() {
     break_it(&lab);
     // From outside a crash loop looks like this, but for the moments in which it starts.
     lab.node(1).stop_etcd().expect("it stops");
-    let answer = Run::new()
-        .args(lab.endpoint_flags())
-        .args(["-o", "json"])
-        .run();
+    let answer = Run::check(lab.endpoint_flags(), &["-o", "json"]);
     answer.assert_exit(4, &[]);
     let report = answer.json();
     let (id, _, subject) = findings(&report).into_iter().next().expect("a finding");

@@ -11,10 +11,7 @@ use crate::support::{PLUGIN, Run, break_second, lab, lab_to_look_at};
 #[test]
 fn json_and_yaml_are_whole_documents_of_one_schema() {
     let lab = lab_to_look_at();
-    let json = Run::new()
-        .args(lab.endpoint_flags())
-        .args(["-o", "json"])
-        .run();
+    let json = Run::check(lab.endpoint_flags(), &["-o", "json"]);
     assert_eq!(json.json()["schema"], "kubectl-etcd/report/v1");
     assert_eq!(
         json.json()["observation"]["schema"],
@@ -28,20 +25,14 @@ fn json_and_yaml_are_whole_documents_of_one_schema() {
         id.is_some_and(|id| u64::from_str_radix(&id, 16).is_ok()),
         "ids are hex text"
     );
-    let yaml = Run::new()
-        .args(lab.endpoint_flags())
-        .args(["-o", "yaml"])
-        .run();
+    let yaml = Run::check(lab.endpoint_flags(), &["-o", "yaml"]);
     yaml.assert_stdout("schema: kubectl-etcd/report/v1");
 }
 
 #[test]
 fn the_table_has_kubectls_look() {
     let lab = lab_to_look_at();
-    let answer = Run::new()
-        .args(lab.endpoint_flags())
-        .args(["--fail-on", "degraded"])
-        .run();
+    let answer = Run::check(lab.endpoint_flags(), &["--fail-on", "degraded"]);
     answer.assert_exit(0, &[]);
     let header = answer
         .stdout
@@ -69,19 +60,13 @@ fn the_table_has_kubectls_look() {
         answer.stdout.lines().all(|line| line == line.trim_end()),
         "no trailing blanks"
     );
-    let bare = Run::new()
-        .args(lab.endpoint_flags())
-        .args(["--no-headers"])
-        .run();
+    let bare = Run::check(lab.endpoint_flags(), &["--no-headers"]);
     assert!(
         bare.stdout.starts_with("etcd-n1   healthy"),
         "{}",
         bare.stdout
     );
-    let wide = Run::new()
-        .args(lab.endpoint_flags())
-        .args(["-o", "wide"])
-        .run();
+    let wide = Run::check(lab.endpoint_flags(), &["-o", "wide"]);
     wide.assert_stdout("HASHKV");
 }
 

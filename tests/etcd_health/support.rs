@@ -80,6 +80,11 @@ impl Run {
     pub fn run(mut self) -> Output {
         Output::of(&mut self.command)
     }
+
+    /// Runs the plugin with the access flags and further arguments.
+    pub fn check(access: Vec<String>, args: &[&str]) -> Output {
+        Self::new().args(access).args(args).run()
+    }
 }
 
 /// Ids of the findings about a subject's name, worst first.

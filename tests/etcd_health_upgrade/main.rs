@@ -35,10 +35,7 @@ fn assert_blockers(data: &Path, target: &str, expected: &[&str]) {
         "json",
     ]);
     let report = output.json();
-    let ids: Vec<_> = report["blockers"]
-        .as_array()
-        .unwrap()
-        .iter()
+    let ids: Vec<_> = lab::items(&report["blockers"])
         .map(|item| item["id"].as_str().unwrap())
         .collect();
     assert_eq!(ids, expected, "{report:#}");

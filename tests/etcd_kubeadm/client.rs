@@ -40,9 +40,7 @@ impl Client {
         let spec = stand.lab.spec();
         let lab = Lab::open(&spec.root, &spec.name).unwrap();
         let request = move |number: u32| -> Run {
-            lab.kubectl()
-                .unwrap()
-                .args(["--request-timeout=5s", "-n", "kube-system"])
+            lab.kubectl_with(["--request-timeout=5s", "-n", "kube-system"])
                 .args(["create", "configmap"])
                 .arg(format!("written-{number}"))
                 .arg("--from-literal=a=b")

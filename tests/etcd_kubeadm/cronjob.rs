@@ -15,14 +15,7 @@ use crate::stand::{Stand, served};
 const MANIFEST: &str = include_str!("../../plugins/kubectl-etcd-health/deploy/cronjob.yaml");
 
 fn kubectl(stand: &Stand, args: &[&str]) -> String {
-    served(|| {
-        stand
-            .lab
-            .kubectl()
-            .unwrap()
-            .args(["-n", "etcd-health"])
-            .args(args)
-    })
+    served(|| stand.lab.kubectl_with(["-n", "etcd-health"]).args(args))
 }
 
 /// Applies the manifest and runs it on node 0 of a healthy cluster.
@@ -30,14 +23,7 @@ pub fn succeeds(stand: &Stand) {
     // A violation of the restricted Pod Security Standard would be a warning.
     let apply = ["apply", "--warnings-as-errors", "-f", "-"];
     let suspended = MANIFEST.replace("  schedule:", "  suspend: true\n  schedule:");
-    served(|| {
-        stand
-            .lab
-            .kubectl()
-            .unwrap()
-            .args(apply)
-            .input(suspended.clone())
-    });
+    served(|| stand.lab.kubectl_with(apply).input(suspended.clone()));
     kubectl(
         stand,
         &[
@@ -78,10 +64,8 @@ pub fn succeeds(stand: &Stand) {
     );
     let (code, log) = run_job(stand, "healthy");
     assert_eq!(code, 0, "{log}");
-    assert!(
-        log.contains("via api-exec") && !log.contains("Forbidden"),
-        "{log}"
-    );
+    assert_contains(&log, "via api-exec");
+    lab::assert_lacks(&log, "Forbidden");
 }
 
 /// Runs it again after the `multiref` fault on node 1.

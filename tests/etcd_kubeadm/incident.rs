@@ -45,17 +45,11 @@ pub fn the_first_member_is_replaced_while_the_api_serves(stand: &Stand) {
     assert_eq!(rest(&old), rest(&new));
     assert_contains(&new, "- --initial-cluster-state=existing\n");
     let kept = stand.lab.node(0).host_path("/etc/kubernetes/kubectl-etcd");
-    let kept: Vec<_> = fs::read_dir(kept)
-        .unwrap()
-        .map(|e| e.unwrap().path())
-        .collect();
+    let kept: Vec<_> = lab::paths_in(kept).collect();
     assert_eq!(kept.len(), 1, "{kept:?}");
     assert_eq!(fs::read_to_string(&kept[0]).unwrap(), old);
     let data = stand.lab.node(0).data_dir();
-    let mut names: Vec<_> = fs::read_dir(&data)
-        .unwrap()
-        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
-        .collect();
+    let mut names: Vec<_> = lab::names_in(&data).collect();
     names.sort();
     assert_eq!(names.len(), 2, "{names:?}");
     assert!(names[1].starts_with("member.before-"), "{names:?}");
@@ -67,7 +61,7 @@ pub fn the_first_member_is_replaced_while_the_api_serves(stand: &Stand) {
         .node(0)
         .run([kubernetes(KubernetesBinary::Kubeadm).unwrap()])
         .unwrap();
-    kubeadm.args(["certs", "check-expiration"]).succeed();
+    kubeadm.call(["certs", "check-expiration"]);
     assert_upgradable(stand, 0);
 }
 

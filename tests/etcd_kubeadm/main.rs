@@ -28,7 +28,6 @@ mod ssh_drops;
 mod stand;
 mod workstation;
 
-use lab::KubeletEndpoint;
 use stand::{SOAK, Stand};
 
 /// Runs scenarios in order, and prints how long each one took.
@@ -63,20 +62,14 @@ fn a_member_is_replaced_on_its_node_and_duplicate_names_are_refused() {
     // The manifest of the last node does not change, so its new pod has the UID of the old one.
     stand.break_(2);
     chain!(stand: on_node::replaces_only_the_local_member);
-    stand
-        .lab
-        .set_kubelet_endpoint(1, KubeletEndpoint::Balancer)
-        .unwrap();
+    stand.use_balancer(1);
     chain!(stand: edited::duplicate_names_are_refused);
 }
 
 #[test]
 fn a_helper_pod_replaces_the_first_member_with_the_printed_roles() {
     let stand = Stand::new();
-    stand
-        .lab
-        .set_kubelet_endpoint(0, KubeletEndpoint::Balancer)
-        .unwrap();
+    stand.use_balancer(0);
     chain!(stand: refusals::health_reads_manifests, refusals::a_healthy_member_is_left_alone);
     stand.break_(0);
     chain!(stand:
@@ -117,10 +110,7 @@ fn an_interrupted_replacement_is_rolled_back_or_resumed() {
 #[test]
 fn unsafe_replacements_are_refused() {
     let stand = Stand::new();
-    stand
-        .lab
-        .set_kubelet_endpoint(1, KubeletEndpoint::Balancer)
-        .unwrap();
+    stand.use_balancer(1);
     chain!(stand: workstation::certificates_are_read_from_an_image_with_a_shell);
     stand.break_(1);
     chain!(stand:

@@ -22,10 +22,7 @@ pub fn replaces_only_the_local_member(stand: &Stand) {
             .unwrap()
     };
     let verdict = run(health_binary(), &[]);
-    assert!(
-        verdict.stdout.contains("multiple references"),
-        "{verdict:?}"
-    );
+    lab::assert_contains(&verdict.stdout, "multiple references");
     let cure = format!("etcd_replace node {} --via local", stand.name(2));
     assert!(verdict.stdout.contains(&cure), "{verdict:?}");
 
@@ -34,10 +31,7 @@ pub fn replaces_only_the_local_member(stand: &Stand) {
     assert!(!other.success, "only its own member: {other:?}");
     let done = run(replace, &["node", &stand.name(2), "--yes"]);
     assert!(done.success, "{done:?}");
-    assert!(
-        done.stdout.contains("is Ready and its API server answers"),
-        "{done:?}"
-    );
+    lab::assert_contains(&done.stdout, "is Ready and its API server answers");
     eprintln!("{}{}", done.stderr, done.stdout);
     stand.assert_nodes_ready();
     stand.assert_whole();

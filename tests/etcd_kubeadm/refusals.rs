@@ -55,10 +55,7 @@ pub fn every_obstacle_is_reported_at_once(stand: &Stand) {
         ("another-replace", "jane@desk"),
         ("own-api-server", "the kubelet of node"),
     ] {
-        assert!(
-            output.stderr.contains(&format!("({id})")),
-            "{id}: {output:?}"
-        );
+        lab::assert_contains(&output.stderr, &format!("({id})"));
         assert!(output.stderr.contains(words), "{id}: {output:?}");
     }
     assert_eq!(before, stand.picture(0, 1));
@@ -70,8 +67,8 @@ pub fn every_obstacle_is_reported_at_once(stand: &Stand) {
     // A helper pod is a write, and the alarm of any member forbids all of them.
     stand.lab.raise_alarm(2, "NOSPACE").unwrap();
     let output = stand.replace(&["node", &stand.name(1), "--yes"]);
-    let disarm = stand.lab.etcdctl_on([stand.lab.node(0)]);
-    disarm.args(["alarm", "disarm"]).succeed();
+    let disarm = stand.lab.etcdctl_at(0);
+    disarm.call(["alarm", "disarm"]);
     output.assert_exit(3, &["(nospace)", "--via local"]);
 
     // Nothing is pulled but what was named, and what was named may not be there.
@@ -85,8 +82,8 @@ pub fn every_obstacle_is_reported_at_once(stand: &Stand) {
 /// Through its own API server, too, which would go down with it.
 pub fn a_healthy_member_is_left_alone(stand: &Stand) {
     let etcdctl = |words: &[&str]| {
-        let etcdctl = stand.lab.etcdctl_on([stand.lab.node(0)]);
-        etcdctl.args(words).succeed()
+        let etcdctl = stand.lab.etcdctl_at(0);
+        etcdctl.call(words)
     };
     // Somebody has begun to add another one.
     let url = "--peer-urls=https://127.0.0.1:1";

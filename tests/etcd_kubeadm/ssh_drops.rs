@@ -25,9 +25,7 @@ pub fn all() {
     fs::set_permissions(home.join("ssh"), fs::Permissions::from_mode(0o755)).unwrap();
     let target = stand.lab.node(1);
     let firewall = target.in_network(["iptables", "-w", "-I", "INPUT", "!", "-s", &jump]);
-    firewall
-        .args(["-p", "tcp", "--dport", "22", "-j", "REJECT"])
-        .succeed();
+    firewall.call(["-p", "tcp", "--dport", "22", "-j", "REJECT"]);
     let command = |words: &[&str]| {
         let mut command = stand.command(REPLACE, &stand.lab.kubeconfig(), words);
         command
@@ -46,10 +44,7 @@ pub fn all() {
             let mark = format!(r#""event":"step","step":"{step}""#);
             let child = stand.user.start_until(&mut command(words), &mark);
             let clients = fs::read_to_string(home.join("clients")).unwrap();
-            Run::new("kill")
-                .arg("-KILL")
-                .args(clients.lines())
-                .succeed();
+            Run::new("kill").arg("-KILL").call(clients.lines());
             let ended = child.end();
             let (code, said) = (ended.code, ended.stderr);
             eprintln!("dropped at {step}:\n{said}");

@@ -8,8 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use lab::{
-    KubeletEndpoint, Lab, LabSpec, Output, PATIENCE, Run, Running, SharedLab, User, eventually,
-    health_binary,
+    Lab, LabSpec, Output, PATIENCE, Run, Running, SharedLab, User, eventually, health_binary,
 };
 use serde_json::Value;
 
@@ -49,11 +48,14 @@ impl Stand {
             has_certificate: true,
             ..Self::new()
         };
+        stand.use_balancer(node);
         stand
-            .lab
-            .set_kubelet_endpoint(node, KubeletEndpoint::Balancer)
-            .unwrap();
-        stand
+    }
+
+    /// Points the node's kubelet at the load balancer.
+    pub fn use_balancer(&self, node: usize) {
+        let balancer = lab::KubeletEndpoint::Balancer;
+        self.lab.set_kubelet_endpoint(node, balancer).unwrap();
     }
 
     pub fn certificate_flags(&self) -> [String; 3] {
@@ -80,7 +82,7 @@ impl Stand {
                 .unwrap()
                 .arg("--kubeconfig")
                 .arg(self.lab.kubeconfig_of(node).unwrap());
-            kubectl.args(["get", "namespace", "default"]).succeed();
+            kubectl.call(["get", "namespace", "default"]);
         }
     }
 
@@ -187,13 +189,7 @@ impl Stand {
 
     /// What kubectl says of things in kube-system.
     pub fn kubectl(&self, words: &[&str]) -> String {
-        served(|| {
-            self.lab
-                .kubectl()
-                .unwrap()
-                .args(["-n", "kube-system"])
-                .args(words)
-        })
+        served(|| self.lab.kubectl_with(["-n", "kube-system"]).args(words))
     }
 
     /// Every member answers and holds the same data, and nothing of ours is left.
@@ -210,7 +206,7 @@ impl Stand {
 
     /// The member list and the files that a refusal must leave alone.
     pub fn picture(&self, asked: usize, target: usize) -> Vec<String> {
-        let list = self.lab.etcdctl_on([self.lab.node(asked)]);
+        let list = self.lab.etcdctl_at(asked);
         let list = list.args(["member", "list"]).done().unwrap().stdout;
         let node = self.lab.node(target);
         let mut found = vec![list];

@@ -111,9 +111,7 @@ pub fn behind_firewall<T>(stand: &Stand, work: impl FnOnce() -> T) -> T {
     let rule = |action: &str| {
         for node in stand.lab.nodes() {
             let iptables = node.in_network(["iptables", "-w", action, "INPUT", "-s", &source]);
-            iptables
-                .args(["-p", "tcp", "--dport", "2379:2381", "-j", "DROP"])
-                .succeed();
+            iptables.call(["-p", "tcp", "--dport", "2379:2381", "-j", "DROP"]);
         }
     };
     rule("-I");

@@ -14,12 +14,7 @@ pub struct Data<'a>(pub &'a dyn Fn() -> Run);
 impl Data<'_> {
     /// Repeats a command that a loaded machine may let time out.
     pub fn etcdctl(&self, words: &[&str]) -> String {
-        let run = || {
-            (self.0)()
-                .args(words)
-                .ok()
-                .map_err(|error| error.to_string())
-        };
+        let run = || (self.0)().args(words).attempt();
         eventually("an answer from etcd", run)
     }
 

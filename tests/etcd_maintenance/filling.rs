@@ -37,7 +37,7 @@ pub fn fill_until_warned(lab: &Lab) {
         format!("--kubeconfig {}", lab.kubeconfig().display()),
         &lab.ssh().wrapper_folder,
     );
-    let data = Data(&|| lab.etcdctl_on([lab.node(0)]));
+    let data = Data(&|| lab.etcdctl_at(0));
     let kubectl = |words: &str| {
         eventually("a successful kubectl", || {
             let output = user.run(&format!("kubectl {} {words}", user.access));
@@ -152,11 +152,7 @@ pub fn fill_until_warned(lab: &Lab) {
     for number in 0..8 {
         kubectl(&format!("create configmap dump-{number} --from-file dump"));
     }
-    let text = user.expect(
-        &user.health("top --sample 0"),
-        3,
-        &["configmaps in namespace default"],
-    );
+    let text = user.expect_health("top --sample 0", 3, &["configmaps in namespace default"]);
     user.expect(commands(&text).last().unwrap(), 0, &["deleted"]);
     let left = kubectl("get configmaps");
     assert!(left.contains("routes") && left.contains("dump-settings"));
@@ -188,13 +184,7 @@ fn write(lab: &Lab, verb: &str, manager: &str, pause: Duration, object: fn(u32) 
         "-f",
         "-",
     ]);
-    let mut child = Leash::from(
-        kubectl
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .spawn()
-            .unwrap(),
-    );
+    let mut child = Leash::spawn(kubectl.stdin(Stdio::piped()).stdout(Stdio::null()));
     let mut input = child.stdin.take().unwrap();
     std::thread::spawn(move || {
         (0..u32::MAX).try_for_each(|round| {

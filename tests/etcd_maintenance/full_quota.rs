@@ -5,7 +5,7 @@
 use std::fs;
 use std::time::Duration;
 
-use lab::{Lab, PATIENCE, User, eventually, until};
+use lab::{Lab, PATIENCE, User, eventually};
 
 use crate::advice::printed;
 use crate::data::Data;
@@ -13,7 +13,7 @@ use crate::filling::{NAMESPACE, QUOTA_BYTES, RESOURCE, create_scans};
 use crate::quota::{RESUME, kill_when};
 
 pub fn follow_printed_commands(lab: &Lab) {
-    let data = Data(&|| lab.etcdctl_on([lab.node(0)]));
+    let data = Data(&|| lab.etcdctl_at(0));
     // With the earlier history in it, a plain defragmentation would clear the alarm.
     let read: serde_json::Value = data
         .etcdctl(&["put", "mark", "1", "-wjson"])
@@ -25,10 +25,9 @@ pub fn follow_printed_commands(lab: &Lab) {
         &read["header"]["revision"].to_string(),
     ]);
     let creators = [(); 4].map(|()| create_scans(lab, Duration::ZERO));
-    until("the alarm", 5 * PATIENCE, || {
+    lab::within("the alarm", 5 * PATIENCE, || {
         data.has_alarm().then_some(()).ok_or_else(String::new)
-    })
-    .unwrap();
+    });
     drop(creators);
 
     let config = format!("--kubeconfig {}", lab.kubeconfig().display());
@@ -39,11 +38,7 @@ pub fn follow_printed_commands(lab: &Lab) {
             .then(|| text.clone())
             .ok_or(text)
     });
-    let refusal = user.expect(
-        &user.replace("defrag --yes"),
-        3,
-        &["(over-quota)", "scan-operator"],
-    );
+    let refusal = user.expect_replace("defrag --yes", 3, &["(over-quota)", "scan-operator"]);
     let raise = printed(&refusal, "defrag --quota").unwrap();
     assert_eq!(printed(&report, "defrag").unwrap(), raise);
 
@@ -78,8 +73,8 @@ pub fn follow_printed_commands(lab: &Lab) {
         &["created"],
     );
     let follower = &lab.node((lab.leader().unwrap() + 1) % 3).name;
-    user.expect(
-        &user.replace(&format!("move-leader {follower} --yes")),
+    user.expect_replace(
+        &format!("move-leader {follower} --yes"),
         0,
         &["moved the leadership"],
     );

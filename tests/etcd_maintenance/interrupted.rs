@@ -27,13 +27,13 @@ fn displaced_data_is_not_started_and_a_run_without_a_quorum_is_abandoned() {
     );
     kill_replacement_at("stop");
     shell(0, "systemctl stop etcd");
-    user.expect(&user.replace("rollback --yes"), 0, &["not started again"]);
+    user.expect_replace("rollback --yes", 0, &["not started again"]);
     shell(0, "! pgrep -x etcd");
 
     kill_replacement_at("recreate");
     shell(1, "systemctl stop etcd && rm -r /var/lib/etcd/member");
     let recover = format!("recover --dry-run --ssh ubuntu@{}", lab.node(0).address);
-    let refusal = user.expect(&user.replace(&recover), 3, &["(another-replace)"]);
+    let refusal = user.expect_replace(&recover, 3, &["(another-replace)"]);
     let commands = lab::printed_commands(&refusal);
     let [abandon, dry_run] = Vec::from_iter(commands).try_into().unwrap();
     user.expect(&format!("{abandon} --yes"), 0, &["Removed the run's lock"]);
@@ -51,7 +51,7 @@ fn displaced_data_is_not_started_and_a_run_without_a_quorum_is_abandoned() {
     let resume_recovery = printed(&report, "resume").unwrap();
 
     user.expect(&resume_recovery, 0, &[]);
-    user.expect(&user.replace("status"), 0, &["no run"]);
+    user.expect_replace("status", 0, &["no run"]);
 }
 
 fn kill_at(user: &User, arguments: &str, step: &str) {
@@ -79,31 +79,21 @@ fn a_recovery_does_not_start_members_that_were_wiped_meanwhile() {
     kill_at(&user, "recover --yes", "replay");
     shell(0, "mv /var/lib/etcd/member /var/lib/kept");
     let phrases = ["not started again", "except for the data of n1,"];
-    user.expect(&user.replace("rollback --yes"), 0, &phrases);
+    user.expect_replace("rollback --yes", 0, &phrases);
     shell(0, "test ! -e /var/lib/etcd/member");
-    assert!(
-        !user
-            .run(&user.health(""))
-            .stdout
-            .contains("etcd-replace plan")
-    );
+    lab::assert_lacks(&user.run(&user.health("")).stdout, "etcd-replace plan");
     shell(0, "mv /var/lib/kept /var/lib/etcd/member");
 
     kill_at(&user, "recover --yes", "join");
     for node in 0..3 {
         shell(node, "systemctl stop etcd && rm -rf /var/lib/etcd/member");
     }
-    let error = user.expect(&user.replace("resume"), 3, &["its restored data"]);
+    let error = user.expect_replace("resume", 3, &["its restored data"]);
     let abandon = command(&error, "rollback");
     user.expect(abandon, 4, &["still unfinished"]);
     let abandon = format!("{abandon} --yes");
     colleague.expect(&abandon, 0, &["no journal", "Removed the run's lock"]);
-    assert!(
-        !user
-            .run(&user.health(""))
-            .stdout
-            .contains("etcd-replace resume")
-    );
+    lab::assert_lacks(&user.run(&user.health("")).stdout, "etcd-replace resume");
     user.expect(&abandon, 0, &["nothing was undone"]);
     user.expect(&abandon, 2, &["no node that could be checked has its lock"]);
 }
@@ -115,12 +105,12 @@ fn a_colleague_gets_past_a_killed_removal_which_is_then_not_resumed() {
     lab.shell(2, "systemctl stop etcd").unwrap();
     kill_at(&user, "remove n3 --yes", "set-aside");
     // Deleting the key saves the wait for its lease.
-    lab.etcdctl(0).args(["del", engine::lock::KEY]).succeed();
+    lab.etcdctl(0).call(["del", engine::lock::KEY]);
 
     let join = colleague.replace("node n3 --yes");
     let refusal = colleague.expect(&join, 3, &["(another-replace)"]);
     colleague.expect(&printed(&refusal, "rollback").unwrap(), 0, &["abandoned"]);
     colleague.expect(&join, 0, &[]);
-    user.expect(&user.replace("resume"), 3, &["a member again", "--abandon"]);
+    user.expect_replace("resume", 3, &["a member again", "--abandon"]);
     lab.wait_healthy().unwrap();
 }

@@ -2,7 +2,7 @@
 
 //! Maintenance on kubeadm.
 
-use lab::{Lab, LabSpec, PATIENCE, User, eventually, until};
+use lab::{Lab, LabSpec, PATIENCE, User, eventually};
 
 use crate::advice::advised_defrag;
 use crate::data::{Data, QUOTA};
@@ -18,7 +18,7 @@ pub fn only_a_kubeconfig() {
     lab.wait_control_plane().unwrap();
     let access = format!("--kubeconfig {}", lab.kubeconfig().display());
     let user = User::new(access, &lab.ssh().wrapper_folder);
-    let data = Data(&|| lab.etcdctl_on([lab.node(0)]));
+    let data = Data(&|| lab.etcdctl_at(0));
     // During the alarm, the kubelets can no longer report their restarted pods.
     eventually("health through the API", || {
         let report = user.run(&format!("kubectl etcd-health {}", user.access));
@@ -28,13 +28,9 @@ pub fn only_a_kubeconfig() {
         ));
         let is_ready =
             pods.stdout.matches("Running").count() == 3 && matches!(report.code, Some(0 | 3));
-        is_ready.then_some(()).ok_or(report.stdout)
+        lab::require(is_ready, report.stdout)
     });
-    user.expect(
-        &user.replace("snapshot backup.db"),
-        0,
-        &["/etc/kubernetes/pki"],
-    );
+    user.expect_replace("snapshot backup.db", 0, &["/etc/kubernetes/pki"]);
 
     data.fill(1);
     let names = || data.etcdctl(&["get", "/registry/", "--prefix", "--keys-only"]);
@@ -61,7 +57,7 @@ pub fn only_a_kubeconfig() {
             "kubectl {} label --overwrite namespace default a=b",
             user.access
         ));
-        (output.code == Some(0)).then_some(()).ok_or(output.stderr)
+        lab::require(output.code == Some(0), output.stderr)
     });
 }
 
@@ -109,14 +105,11 @@ pub fn shrink() {
     let old_manifest = edit(&manifest, "127.0.0.1:2379".into(), format!("{own}:2379"));
     let old_admin = edit(&admin, format!("{balancer}:"), format!("{other}:"));
     let wait_for_plan = |code, phrase: &str| {
-        until(phrase, 3 * PATIENCE, || {
+        lab::within(phrase, 3 * PATIENCE, || {
             let output = user.run(&user.replace("remove n3 --dry-run"));
             let text = output.stdout + &output.stderr;
-            (output.code == Some(code) && text.contains(phrase))
-                .then_some(())
-                .ok_or(text)
-        })
-        .unwrap();
+            lab::require(output.code == Some(code) && text.contains(phrase), text)
+        });
     };
     wait_for_plan(3, "(control-plane-endpoint)");
     std::fs::write(&admin, old_admin).unwrap();

@@ -30,7 +30,7 @@ fn the_leadership_moves_only_to_a_healthy_voter() {
     reopen_last_run(&user);
     user.expect(&move_to(&ids[1]), 0, &[]);
     user.expect(&move_to(&ids[0]), 0, &[]);
-    user.expect(&user.replace("status"), 0, &["no run"]);
+    user.expect_replace("status", 0, &["no run"]);
     assert_eq!(user.count("overtaken"), 1);
     reopen_last_run(&user);
     user.expect(&move_to(""), 0, &["moved nothing"]);
@@ -48,11 +48,11 @@ fn the_leadership_moves_only_to_a_healthy_voter() {
     for id in [&ids[1], &ids[0]] {
         eventually("the removal", || {
             let remove = cluster.etcdctl(2).args(["member", "remove", id]);
-            remove.ok().map_err(|error| error.to_string())
+            remove.attempt()
         });
     }
     user.expect(&move_to(&ids[2]), 3, &["voters have left the cluster"]);
-    user.expect(&user.replace("status"), 0, &["no run"]);
+    user.expect_replace("status", 0, &["no run"]);
 }
 
 /// The link fails after the transfer here, because the checks can notice an earlier failure.
@@ -66,7 +66,7 @@ fn an_interrupted_transfer_that_isolated_a_voter_is_moved_back() {
         for name in ["n1", "n2"] {
             eventually("the followers' connection", || {
                 let output = user.run(&user.replace(&format!("move-leader {name} --yes")));
-                (output.code == Some(0)).then_some(()).ok_or(output.stderr)
+                lab::require(output.code == Some(0), output.stderr)
             });
         }
         let run = reopen_last_run(&user).run;
@@ -76,14 +76,10 @@ fn an_interrupted_transfer_that_isolated_a_voter_is_moved_back() {
         }
         eventually("the isolation of n3", || {
             let status = Data(&|| lab.etcdctl(2)).etcdctl(&["endpoint", "status"]);
-            status.contains("no leader").then_some(()).ok_or(status)
+            lab::require(status.contains("no leader"), status)
         });
         let result = "n3 did not follow n2 as the leader, so the leadership was moved back";
-        user.expect(
-            &user.replace(&format!("{command} {run} --yes")),
-            code,
-            &[result],
-        );
+        user.expect_replace(&format!("{command} {run} --yes"), code, &[result]);
         lab.wait_healthy().unwrap();
         for node in [1, 2] {
             // A restart reconnects at once, whereas TCP would wait for its next retransmission.

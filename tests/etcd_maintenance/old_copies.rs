@@ -60,16 +60,12 @@ fn a_database_that_is_ahead_is_neither_started_nor_set_aside() {
     data.etcdctl(&["get", "/last"]);
 
     on(&site, &[2], "mv /var/lib/etcd/member/wal /var/lib/wal");
-    user.expect(&user.replace("repair --yes"), 3, &["(more-data-than-here)"]);
+    user.expect_replace("repair --yes", 3, &["(more-data-than-here)"]);
     on(&site, &[2], "mv /var/lib/wal /var/lib/etcd/member/wal");
 
     // The revisions are now equal, and n3's log does not record the commit of its last entry.
     data.etcdctl(&["put", "/other", "1"]);
-    user.expect(&user.replace("repair --yes"), 3, &["Do not start n3"]);
-    user.expect(
-        &user.replace("node n3 --yes"),
-        3,
-        &["(more-data-than-here)"],
-    );
+    user.expect_replace("repair --yes", 3, &["Do not start n3"]);
+    user.expect_replace("node n3 --yes", 3, &["(more-data-than-here)"]);
     assert_eq!(user.count("begun"), 0);
 }

@@ -37,9 +37,7 @@ pub fn all(release: &EtcdRelease) {
         let report = std::fs::read(user.file("report")).unwrap();
         let report: serde_json::Value = serde_json::from_slice(&report).unwrap();
         let is_healthy = report["healthy_members"].as_array().unwrap().len() == 4;
-        is_healthy
-            .then_some(())
-            .ok_or(report["findings"].to_string())
+        lab::require(is_healthy, report["findings"].to_string())
     });
     a_learner_alone_is_explained(&cluster);
     let data = Data(&|| cluster.etcdctl(0).arg(ROOT));
@@ -58,26 +56,23 @@ fn a_learner_alone_is_explained(cluster: &EtcdProcesses) {
     user.access = user
         .access
         .replace(&(cluster.endpoints()[..3].join(",") + ","), "");
-    user.expect(&user.health(""), 1, &["access-learner"]);
+    user.expect_health("", 1, &["access-learner"]);
     let defrag = user.replace(&format!("defrag {ROOT} --command-timeout 3s"));
     user.expect(&defrag, REFUSED, &["Add a voting member"]);
 }
 
 fn other_users_are_told_what_is_missing(user: &User, release: &EtcdRelease) {
     for login in ["", "--user=root:wrong"] {
-        user.expect(&user.health(login), 1, &["access-user"]);
+        user.expect_health(login, 1, &["access-user"]);
         for command in ["defrag --yes", "remove m2 --yes"] {
-            let text = user.expect(
-                &user.replace(&format!("{command} {login}")),
-                REFUSED,
-                &["(not-permitted)"],
-            );
+            let text =
+                user.expect_replace(&format!("{command} {login}"), REFUSED, &["(not-permitted)"]);
             assert!(!text.contains("quorum") && !text.contains("nothing worth"));
         }
     }
     for login in ["", "--user=root:wrong", "--user=app:app"] {
-        user.expect(
-            &user.replace(&format!("snapshot a.db {login}")),
+        user.expect_replace(
+            &format!("snapshot a.db {login}"),
             1,
             &["root role", "--user"],
         );
@@ -87,11 +82,7 @@ fn other_users_are_told_what_is_missing(user: &User, release: &EtcdRelease) {
         EtcdRelease::Bookworm => "(learner-full)",
         _ => "(not-permitted)",
     };
-    let text = user.expect(
-        &user.replace("defrag --yes --user=app:app"),
-        REFUSED,
-        &[refusal],
-    );
+    let text = user.expect_replace("defrag --yes --user=app:app", REFUSED, &[refusal]);
     assert!(!text.contains("nothing worth"));
 }
 

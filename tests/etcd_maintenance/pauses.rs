@@ -30,7 +30,7 @@ pub fn a_second_run_is_refused_during_the_alarm() {
     let first = user.run_until(&user.replace("defrag --yes"), "snapshot");
     first.signal("STOP");
     let phrases = ["another process on this machine", "nothing was changed"];
-    user.expect(&user.replace("defrag m2 --yes"), REFUSED, &phrases);
+    user.expect_replace("defrag m2 --yes", REFUSED, &phrases);
     first.signal("CONT");
     first.end().good();
 }
@@ -39,11 +39,7 @@ pub fn a_second_run_is_refused_during_the_alarm() {
 fn an_error_of_the_disk_is_shown(cluster: &EtcdProcesses, user: &User) {
     let [snap, away] = ["m0/member/snap", "away"].map(|name| cluster.log(0).with_file_name(name));
     std::fs::rename(&snap, &away).unwrap();
-    user.expect(
-        &user.replace("defrag m0 --yes"),
-        1,
-        &["no such file or directory"],
-    );
+    user.expect_replace("defrag m0 --yes", 1, &["no such file or directory"]);
     std::fs::rename(&away, &snap).unwrap();
 }
 
@@ -77,7 +73,7 @@ pub fn a_long_pause() {
     eventually("reclaimable space", || {
         data.put(0);
         let plan = user.run(&user.replace("defrag m0 --dry-run"));
-        (plan.code == Some(4)).then_some(()).ok_or(plan.stdout)
+        lab::require(plan.code == Some(4), plan.stdout)
     });
     let mut run = user.run_until(&user.replace("defrag m0 --yes"), "defragment");
     while !std::fs::read_to_string(cluster.log(0))
@@ -96,8 +92,6 @@ pub fn a_long_pause() {
         let other = thread::spawn(|| etcdctl.ok());
         let text = user.run(&user.replace("defrag --yes")).stderr;
         other.join().unwrap().unwrap();
-        text.contains("m0 is already being defragmented")
-            .then_some(())
-            .ok_or(text)
+        lab::require(text.contains("m0 is already being defragmented"), text)
     });
 }

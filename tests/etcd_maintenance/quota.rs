@@ -106,11 +106,7 @@ pub fn systemd() {
         shell(2, "echo ETCD_HEARTBEAT_INTERVAL=never >> /etc/default/etcd");
         user.expect(&raise, 1, &["To resume it", "To roll it back"]);
         assert!(data.has_alarm());
-        user.expect(
-            &user.replace("defrag --yes"),
-            REFUSED,
-            &["an unfinished run"],
-        );
+        user.expect_replace("defrag --yes", REFUSED, &["an unfinished run"]);
         user.expect(&raise_to("3GiB"), REFUSED, &["an unfinished run"]);
         shell(2, "sed -i '$d' /etc/default/etcd");
         let is_back = || {
@@ -168,7 +164,7 @@ fn inspect(lab: &Lab, format: &str) -> Vec<String> {
 
 pub fn docker() {
     let (lab, user) = containers("quota-docker", 3);
-    let data = Data(&|| lab.etcdctl_on([lab.node(0)]));
+    let data = Data(&|| lab.etcdctl_at(0));
     let state = || {
         inspect(
             &lab,
@@ -206,11 +202,7 @@ pub fn docker() {
     let urls = Vec::from_iter(lab.members().iter().map(|node| node.client_url()));
     let tls = [lab.ca(), lab.client_cert(), lab.client_key()];
     let writers = Writers::start(&urls, &tls, 3, Duration::from_millis(100)).unwrap();
-    user.expect(
-        &user.replace("defrag --yes --quota 128MiB"),
-        0,
-        &["raised the quota"],
-    );
+    user.expect_replace("defrag --yes --quota 128MiB", 0, &["raised the quota"]);
     assert_eq!(writers.stop().missing((data.0)()).unwrap(), [""; 0]);
     assert!(state().iter().all(|it| it.contains("always true")));
     assert!(
@@ -218,7 +210,7 @@ pub fn docker() {
             .iter()
             .all(|it| it.contains("=134217728"))
     );
-    user.expect(&user.replace("move-leader --yes"), 0, &[]);
+    user.expect_replace("move-leader --yes", 0, &[]);
 
     // The data can diverge while a run is interrupted, so `resume` must compare it again.
     user.run_until(&user.replace("defrag --yes --quota 256MiB"), "snapshot")
@@ -232,7 +224,7 @@ pub fn docker() {
 /// The run is resumed while no member responds. Then the settings move to a file that is mounted by itself.
 pub fn single_container() {
     let (lab, user) = containers("quota-single", 1);
-    let (node, data) = (lab.node(0), Data(&|| lab.etcdctl_on([lab.node(0)])));
+    let (node, data) = (lab.node(0), Data(&|| lab.etcdctl_at(0)));
     data.fill(100);
     data.assert_repairs("/registry/", || {
         let state = || {
@@ -271,8 +263,8 @@ pub fn single_container() {
     node.docker(["rm", "-f", "etcd"]).succeed();
     node.docker(run.split_whitespace()).succeed();
     lab.wait_healthy(PATIENCE).unwrap();
-    user.expect(
-        &user.replace("defrag --yes --quota 128MiB"),
+    user.expect_replace(
+        "defrag --yes --quota 128MiB",
         0,
         &["raised the quota", "/etc/etcd.yaml"],
     );

@@ -33,13 +33,9 @@ fn services_restart_one_at_a_time_and_only_if_that_is_safe() {
 
     site.inject(2, Fault::Forced);
     let before = site.process_ids();
-    user.expect(
-        &user.replace("restart n1 --yes"),
-        3,
-        &["(member-unhealthy)"],
-    );
-    user.expect(
-        &user.replace("restart n3 --yes --even-if-unchecked"),
+    user.expect_replace("restart n1 --yes", 3, &["(member-unhealthy)"]);
+    user.expect_replace(
+        "restart n3 --yes --even-if-unchecked",
         3,
         &["records the removal", "(start-unsafe)"],
     );
@@ -57,31 +53,23 @@ fn containers_are_checked_through_their_engines() {
     user.timeouts = Some(["3s", "6s"]);
     let docker = |node: usize, verb| drop(lab.node(node).docker([verb, "etcd"]).succeed());
     let healthy = "all 3 voting members are healthy";
-    user.expect(&user.replace("restart --yes"), 0, &["3 of 3"]);
+    user.expect_replace("restart --yes", 0, &["3 of 3"]);
 
     docker(1, "stop");
     docker(2, "pause");
-    user.expect(
-        &user.replace("repair --yes"),
-        0,
-        &["no recovery is needed", healthy],
-    );
+    user.expect_replace("repair --yes", 0, &["no recovery is needed", healthy]);
 
     // A health check cannot see through the engine that the data is gone, but `restart` does.
     docker(2, "stop");
     let member = lab.node(2).data_dir().join("member");
     std::fs::write(member.join("snap/db"), "").unwrap();
-    let refusal = user.expect(
-        &user.replace(&format!("restart {} --yes", lab.node(2).member_name())),
+    let refusal = user.expect_replace(
+        &format!("restart {} --yes", lab.node(2).member_name()),
         3,
         &["(start-unchecked)"],
     );
     assert!(printed(&refusal, "node").is_some());
     std::fs::remove_dir_all(member).unwrap();
-    user.expect(
-        &user.replace("repair --yes"),
-        0,
-        &["it has no data", "replaced", healthy],
-    );
+    user.expect_replace("repair --yes", 0, &["it has no data", "replaced", healthy]);
     lab.assert_consistent();
 }

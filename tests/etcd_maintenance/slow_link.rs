@@ -35,13 +35,9 @@ fn round_trips_and_bytes_are_limited() {
         println!("{traffic:?}");
         assert!(traffic.round_trips <= round_trips && traffic.downloaded_bytes <= bytes);
     };
-    user.expect(
-        &user.health("-o wide"),
-        4,
-        &["/var/lib/etcd on ssh://", "meta page"],
-    );
+    user.expect_health("-o wide", 4, &["/var/lib/etcd on ssh://", "meta page"]);
     assert_within(100, 1_000_000);
-    user.expect(&user.replace("node n2 --yes"), 0, &[]);
+    user.expect_replace("node n2 --yes", 0, &[]);
     assert_within(350, 8_000_000);
     site.assert_whole(&[0, 1, 2]);
 
@@ -64,11 +60,7 @@ fn a_poor_link_changes_no_finding_and_a_stall_is_survived() {
     let (site, link) = site("poor", 5);
     let findings = || {
         let report = json(&site, "");
-        let serious = report["findings"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .filter(|it| it["severity"] != "info");
+        let serious = lab::items(&report["findings"]).filter(|it| it["severity"] != "info");
         (
             Vec::from_iter(serious.map(|it| it["id"].clone())),
             report["plan"].clone(),
@@ -83,10 +75,10 @@ fn a_poor_link_changes_no_finding_and_a_stall_is_survived() {
     link.stall(Duration::from_secs(60));
     std::thread::sleep(Duration::from_secs(60));
     if run.end().code != Some(0) {
-        user.expect(&user.replace("resume --yes"), 0, &[]);
+        user.expect_replace("resume --yes", 0, &[]);
     }
     site.assert_whole(&[0, 1, 2]);
-    user.expect(&user.health(""), 0, &["HEALTHY"]);
+    user.expect_health("", 0, &["HEALTHY"]);
 }
 
 #[test]

@@ -28,11 +28,7 @@ pub fn full_database() {
     let user = User::new(access, &lab.directory().join("bin"));
     let data = Data(&|| lab.etcdctl(0));
 
-    user.expect(
-        &user.replace("defrag --yes"),
-        0,
-        &["nothing worth reclaiming"],
-    );
+    user.expect_replace("defrag --yes", 0, &["nothing worth reclaiming"]);
     assert_eq!(user.count("event"), 0);
     a_snapshot_is_private_and_sound(&user);
 
@@ -66,7 +62,7 @@ pub fn full_database() {
     for node in [1, 2] {
         shell(node, "systemctl stop etcd");
     }
-    user.expect(&user.replace("snapshot alone.db"), 0, &["n1 had no quorum"]);
+    user.expect_replace("snapshot alone.db", 0, &["n1 had no quorum"]);
 }
 
 fn space_is_checked_before_each_use(lab: &ServiceLab, user: &User, defrag: &str) {

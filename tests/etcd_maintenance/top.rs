@@ -30,10 +30,7 @@ pub fn assert_counted(report: &Value, data: &Data<'_>, prefix: &str) {
         .iter()
         .map(|it| length(&it["key"]) + length(&it["value"]))
         .sum();
-    let found = report["resources"]
-        .as_array()
-        .unwrap()
-        .iter()
+    let found = lab::items(&report["resources"])
         .find(|it| it["prefix"] == prefix)
         .unwrap();
     assert_eq!(
@@ -48,8 +45,8 @@ fn a_member_and_its_snapshot_agree_with_etcdctl() {
         EtcdProcesses::start_with(&EtcdRelease::Bookworm, 1, &["--quota-backend-bytes", QUOTA])
             .unwrap();
     let (user, data) = (User::of(&cluster), Data(&|| cluster.etcdctl(0)));
-    user.expect(
-        &user.health("top --sample 100ms"),
+    user.expect_health(
+        "top --sample 100ms",
         0,
         &["NOTHING UNUSUAL", "Nothing was written"],
     );
@@ -92,9 +89,10 @@ fn a_member_and_its_snapshot_agree_with_etcdctl() {
         let top = scope.spawn(|| {
             lab::eventually("a sampled write", || {
                 let text = user.run(&user.health("top --plain --sample 1s")).stdout;
-                text.contains("Most written: /app/counter, writes per second")
-                    .then_some(())
-                    .ok_or(text)
+                lab::require(
+                    text.contains("Most written: /app/counter, writes per second"),
+                    text,
+                )
             });
         });
         while !top.is_finished() {

@@ -84,10 +84,7 @@ impl Site {
         (0..members).try_for_each(|node| self.start(node)).unwrap();
         for node in 0..members {
             eventually("the new cluster", || {
-                self.etcdctl(node)
-                    .args(["get", "/"])
-                    .ok()
-                    .map_err(|error| error.to_string())
+                self.etcdctl(node).args(["get", "/"]).attempt()
             });
         }
     }
@@ -230,7 +227,7 @@ impl Site {
     pub fn etcdctl(&self, node: usize) -> Run {
         match &self.lab {
             Nodes::Systemd(lab) => lab.etcdctl(node),
-            Nodes::Docker(lab) => lab.etcdctl_on([lab.node(node)]),
+            Nodes::Docker(lab) => lab.etcdctl_at(node),
         }
     }
 

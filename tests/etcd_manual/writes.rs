@@ -88,7 +88,5 @@ impl Writes {
 }
 
 pub fn retry(command: impl Fn() -> Run) -> String {
-    eventually("etcdctl", || {
-        command().ok().map_err(|error| error.to_string())
-    })
+    eventually("etcdctl", || command().attempt())
 }

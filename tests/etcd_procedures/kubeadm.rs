@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use lab::setup::{KubernetesBinary, kubernetes};
-use lab::{Lab, LabSpec, PATIENCE, SharedLab, until};
+use lab::{Lab, LabSpec, PATIENCE, SharedLab};
 
 use crate::operator::{Operator, commands, data};
 
@@ -31,7 +31,7 @@ fn cluster(lab_name: &str, access: &str) -> (SharedLab, Operator) {
 pub fn inspected_then_moved() {
     let (lab, mut operator) = cluster("one-moved", KUBECONFIG);
     fs::copy(lab.kubeconfig(), operator.user.file("admin-renewed.conf")).unwrap();
-    let keys = data(lab.etcdctl_on([lab.node(0)]), "/registry/lab.");
+    let keys = data(lab.etcdctl_at(0), "/registry/lab.");
     let mut scenarios = lab::Scenarios::default();
     let inspect = |operator: &Operator| {
         for command in operator
@@ -72,7 +72,7 @@ pub fn inspected_then_moved() {
 
 pub fn stopped_then_all_moved() {
     let (lab, operator) = cluster("all-moved", EVERY_NODE);
-    let keys = data(lab.etcdctl_on([lab.node(0)]), "/registry/lab.");
+    let keys = data(lab.etcdctl_at(0), "/registry/lab.");
     let stopped = lab.node(2).host_path(model::STOPPED_MANIFEST);
     fs::create_dir_all(stopped.parent().unwrap()).unwrap();
     fs::rename(lab.node(2).host_path(MANIFEST), &stopped).unwrap();
@@ -96,15 +96,10 @@ pub fn stopped_then_all_moved() {
 }
 
 fn wait_for_kubectl(operator: &Operator, arguments: &str, expected: &str) {
-    until(arguments, 2 * PATIENCE, || {
+    lab::within(arguments, 2 * PATIENCE, || {
         let output = operator.run(&format!("sleep 2; kubectl {KUBECONFIG} {arguments}"));
-        output
-            .stdout
-            .contains(expected)
-            .then_some(())
-            .ok_or(output.stderr)
-    })
-    .unwrap();
+        lab::require(output.stdout.contains(expected), output.stderr)
+    });
 }
 
 fn issue_for(lab: &Lab, lifetime: &str) {
@@ -189,11 +184,10 @@ pub fn failing_probe() {
         .replace("periodSeconds: 10", "periodSeconds: 1")
         .replace("initialDelaySeconds: 10", "initialDelaySeconds: 1");
     fs::write(&path, broken).unwrap();
-    until("three restarts", 2 * PATIENCE, || {
+    lab::within("three restarts", 2 * PATIENCE, || {
         let state = lab.container_state(2).map_err(|error| error.to_string())?;
-        (state.restart_count >= 3).then_some(()).ok_or(state.status)
-    })
-    .unwrap();
+        lab::require(state.restart_count >= 3, state.status)
+    });
     let report = operator.report("kubelet-probe");
     let json = operator
         .run(&format!(

@@ -77,13 +77,8 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
         }
     };
     let put = |node, key: &str| {
-        let put = || {
-            lab.etcdctl(node)
-                .args(["put", key, "1"])
-                .ok()
-                .map_err(|it| it.to_string())
-        };
-        lab::until(key, std::time::Duration::from_secs(120), put).unwrap();
+        let put = || lab.etcdctl(node).args(["put", key, "1"]).attempt();
+        lab::within(key, std::time::Duration::from_secs(120), put);
     };
     on_majority("cp -a member /var/lib/older");
     put(2, "lost");

@@ -6,7 +6,7 @@ use std::fs;
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 
-use lab::{LabSpec, Leash, Output, PATIENCE, Run, eventually, until};
+use lab::{LabSpec, Leash, Output, PATIENCE, Run, eventually};
 
 use crate::operator::{NO_LOSS, REPLACE, etcdutl, step};
 use crate::outage::{Keys, Outage, missing};
@@ -85,10 +85,7 @@ fn etcd_3_5_is_recovered_with_the_command_that_health_advises() {
     }
     eventually("the advice to recover", || {
         let remedy = outage.user.health()["findings"][0]["remedy"].to_string();
-        remedy
-            .contains("kubectl etcd-replace recover")
-            .then_some(())
-            .ok_or(remedy)
+        lab::require(remedy.contains("kubectl etcd-replace recover"), remedy)
     });
     files_are_copied_only_if_their_node_cannot_check_them(&outage);
     // The snapshot is saved after the start, so the resumed run has to save it.
@@ -126,16 +123,12 @@ fn files_are_copied_only_if_their_node_cannot_check_them(outage: &Outage) {
             .args(["recover", "--dry-run", "--dial-timeout=5s"])
             .args(&outage.user.access),
     );
-    assert!(
-        plan.stdout.contains(NO_LOSS) && !plan.stderr.contains(COPIED),
-        "{plan:?}"
-    );
+    lab::assert_contains(&plan.stdout, NO_LOSS);
+    lab::assert_lacks(&plan.stderr, COPIED);
 
     // A recovery does not use a file with such a name, so it must not rely on a check that does.
     let snap = outage.lab.node(2).data_dir().join("member/snap");
-    let files = fs::read_dir(&snap)
-        .unwrap()
-        .map(|file| file.unwrap().path());
+    let files = lab::paths_in(&snap);
     let newest = files
         .filter(|path| path.extension().is_some_and(|it| it == "snap"))
         .max();
@@ -182,7 +175,7 @@ fn quorum_returns_before_the_stop() {
         outage.lab.node(0).docker(inspect).succeed()
     };
     let before = started_at();
-    let etcdctl = || outage.lab.etcdctl_on([outage.lab.node(0)]);
+    let etcdctl = || outage.lab.etcdctl_at(0);
 
     // `script` provides the terminal on which the plugin waits for the confirmation.
     let (screen, recover) = (
@@ -196,32 +189,20 @@ fn quorum_returns_before_the_stop() {
         .args(["-qefc", &line])
         .arg(&screen)
         .env("NO_COLOR", "1");
-    let mut child = Leash::from(
-        script
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .spawn()
-            .unwrap(),
-    );
+    let mut child = Leash::spawn(script.stdin(Stdio::piped()).stdout(Stdio::null()));
     let shown = || String::from_utf8_lossy(&fs::read(&screen).unwrap_or_default()).into_owned();
-    let cluster = until("the plan", 2 * PATIENCE, || {
+    let cluster = lab::within("the plan", 2 * PATIENCE, || {
         let text = shown();
         let title = text
             .split_once("recover cluster ")
             .filter(|_| text.contains(NO_LOSS));
         let id = title.ok_or_else(|| text.clone())?.1.chars();
         Ok(id.take_while(char::is_ascii_hexdigit).collect::<String>())
-    })
-    .unwrap();
+    });
 
     fs::write(&database, sound).unwrap();
     outage.start(&[1]);
-    eventually("the quorum", || {
-        etcdctl()
-            .args(["get", "x"])
-            .ok()
-            .map_err(|error| error.to_string())
-    });
+    eventually("the quorum", || etcdctl().args(["get", "x"]).attempt());
     let mut keyboard = child.stdin.take().unwrap();
     writeln!(keyboard, "{cluster}").unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(3), "{}", shown());
@@ -328,12 +309,7 @@ fn lost_by_a_plain_restore(outage: &Outage, survivor: usize, keys: &Keys) -> usi
         "--listen-peer-urls=unix://p:0",
         "--enable-grpc-gateway=false",
     ]);
-    let _etcd = Leash::from(
-        etcd.current_dir(directory.path())
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap(),
-    );
+    let _etcd = Leash::spawn(etcd.current_dir(directory.path()).stderr(Stdio::null()));
     missing(keys, etcdctl().arg("--endpoints=unix://c:0"))
 }
 

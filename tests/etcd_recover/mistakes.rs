@@ -25,7 +25,7 @@ fn advised_plan(user: &Operator, finding: &str) -> Value {
 }
 
 fn intact(plan: &Value) -> Vec<&Value> {
-    let members = plan["candidates"].as_array().unwrap().iter();
+    let members = lab::items(&plan["candidates"]);
     let intact = members.filter(|member| member["is_intact"] == true);
     intact.map(|member| &member["name"]).collect()
 }
@@ -38,7 +38,7 @@ fn two_wiped_members_are_another_history() {
     let keys = outage.writers(&[2]).stop().acknowledged;
     outage.kill(&[2]);
     let put = ["put", "/writer/last", "x"];
-    lab.etcdctl_on([lab.node(0)]).args(put).succeed();
+    lab.etcdctl_at(0).call(put);
     outage.kill(&[0, 1]);
     outage.wipe(&[0, 1]);
     let plan = advised_plan(user, "quorum-lost");
@@ -54,10 +54,7 @@ fn two_wiped_members_are_another_history() {
     let plan = advised_plan(user, "quorum-lost");
     assert_eq!(intact(&plan), [&Value::Null; 0]);
     let command = plan["refusals"][0]["commands"][0].as_str().unwrap();
-    assert!(
-        command.contains(&format!("--source {survivor}")),
-        "{plan:#}"
-    );
+    lab::assert_contains(&command, &format!("--source {survivor}"));
     user.expect(
         &["recover", "--yes", "--source", &outage.name(0)],
         3,
@@ -71,7 +68,7 @@ fn two_wiped_members_are_another_history() {
     );
     outage.assert_recovered(&[0, 1, 2], &keys);
     let last = Keys::from(["/writer/last".to_owned()]);
-    assert_eq!(missing(&last, lab.etcdctl_on([lab.node(2)])), 1);
+    assert_eq!(missing(&last, lab.etcdctl_at(2)), 1);
 }
 
 #[test]
@@ -101,7 +98,7 @@ fn a_snapshot_is_not_restored_beside_its_running_cluster() {
     eventually("the refusal of a restarted member", || {
         let dry_run = [&recover[..], &["--dry-run"]].concat();
         let text = Output::of(&mut user.command(&dry_run)).stderr;
-        text.contains("is still running").then_some(()).ok_or(text)
+        lab::require(text.contains("is still running"), text)
     });
     outage.kill(&[1]);
     user.expect(&recover, 3, &destroyed.join(" "));
@@ -110,7 +107,7 @@ fn a_snapshot_is_not_restored_beside_its_running_cluster() {
     user.expect(&insisting, 0, "It cannot be known");
     outage.assert_recovered(&[0], &keys);
     let open = lab::Run::new("find").arg(data.join("member"));
-    assert_eq!(open.args(["-perm", "/077"]).succeed(), "");
+    assert_eq!(open.call(["-perm", "/077"]), "");
     let mode = |path| fs::metadata(data.join(path)).unwrap().permissions().mode() & 0o777;
     assert_eq!((mode("member"), mode("member/snap/db")), (0o700, 0o600));
 }
@@ -137,8 +134,7 @@ fn a_first_member_that_cannot_start_is_rolled_back_and_a_lost_learner_is_removed
     assert_eq!((outage.checksums("member"), container()), original);
     outage.assert_released(&[0, 1, 2]);
     let snapshots = user.account.file(".local/state/kubectl-etcd/snapshots");
-    for file in fs::read_dir(snapshots).unwrap() {
-        let path = file.unwrap().path();
+    for path in lab::paths_in(snapshots) {
         assert!(output.stderr.contains(path.to_str().unwrap()), "{path:?}");
     }
 
@@ -174,7 +170,7 @@ pub fn second_voter_lost() {
     let commands = lines.filter(|line| line.starts_with("kubectl"));
     eventually("the loss of the leader", || {
         let verdict = user.health()["verdict"].to_string();
-        verdict.contains("quorum").then_some(()).ok_or(verdict)
+        lab::require(verdict.contains("quorum"), verdict)
     });
     for command in commands {
         assert_eq!(user.paste(command, &["--yes"]).code, Some(0));
@@ -200,11 +196,11 @@ pub fn missing_segment() {
     lab.make_follower(2).unwrap();
     let wal = lab.node(0).data_dir().join("member/wal");
     let second_segment = || {
-        let mut names = fs::read_dir(&wal).unwrap().map(|file| file.unwrap().path());
+        let mut names = lab::paths_in(&wal);
         names.find(|path| path.to_string_lossy().contains("/0000000000000001-"))
     };
     while second_segment().is_none() {
-        let put = lab.etcdctl_on([lab.node(0)]).args(["put", "/large"]);
+        let put = lab.etcdctl_at(0).args(["put", "/large"]);
         put.input(vec![b'x'; 1_400_000]).succeed();
     }
     outage.kill(&[2]);
@@ -236,7 +232,7 @@ pub fn moved_member() {
         "--peer-urls",
         &url,
     ];
-    lab.etcdctl_on([lab.node(0)]).args(update).succeed();
+    lab.etcdctl_at(0).call(update);
     let flags = [
         ("initial-advertise-peer-urls", url.as_str()),
         ("listen-peer-urls", "https://0.0.0.0:2390"),
@@ -256,13 +252,13 @@ pub fn forced_out() {
     let mut outage = Outage::new();
     outage.kill(&[1]);
     outage.lab.wait_led(1).unwrap();
-    let etcdctl = outage.lab.etcdctl_on([outage.lab.node(2)]);
-    etcdctl.args(["put", "late", "x"]).succeed();
+    let etcdctl = outage.lab.etcdctl_at(2);
+    etcdctl.call(["put", "late", "x"]);
     outage.kill(&[0, 2]);
     crate::random_mistakes::force(&outage, 1);
     outage.start(&[1]);
     eventually("the forced member", || {
-        let put = outage.lab.etcdctl_on([outage.lab.node(1)]);
+        let put = outage.lab.etcdctl_at(1);
         let result = put.args(["put", "other", "x"]).ok();
         result.map_err(|error| error.to_string())
     });

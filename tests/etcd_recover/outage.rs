@@ -146,8 +146,7 @@ impl Outage {
             );
             self.lab
                 .etcdctl_on([node])
-                .args(["put", "after", "recovery"])
-                .succeed();
+                .call(["put", "after", "recovery"]);
         }
         self.assert_released(nodes);
     }
@@ -173,10 +172,7 @@ impl Outage {
 
     pub fn backup(&self) -> String {
         let path = self.user.account.file("back up.db").display().to_string();
-        self.lab
-            .etcdctl_on([self.lab.node(0)])
-            .args(["snapshot", "save", &path])
-            .succeed();
+        self.lab.etcdctl_at(0).call(["snapshot", "save", &path]);
         path
     }
 }

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use lab::fault::Fault;
-use lab::{Lab, LabSpec, Leash, PATIENCE, ServiceLab, Style, eventually, until};
+use lab::{Lab, LabSpec, Leash, PATIENCE, ServiceLab, Style, eventually};
 
 use crate::operator::{NO_LOSS, Operator, etcdutl, step};
 use crate::outage::{missing, start_writers};
@@ -50,10 +50,9 @@ pub fn systemd() {
     let recover = [&recover[..], &["--even-if-would-fail"]].concat();
     user.kill_at(&recover, &step("replay", false));
     lab.power_cycle(0).unwrap();
-    assert!(
-        lab.shell(0, "systemctl show -p MainPID etcd")
-            .unwrap()
-            .contains("=0")
+    lab::assert_contains(
+        &lab.shell(0, "systemctl show -p MainPID etcd").unwrap(),
+        "=0",
     );
     user.kill_at(&["resume"], &step("join", false));
     user.expect(&["resume"], 0, NO_LOSS);
@@ -125,18 +124,14 @@ pub fn kubeadm() {
         lab.ssh().wrapper_folder,
     );
     let kubectl = |node: usize, words: &str| {
-        until(words, 3 * PATIENCE, || {
+        lab::within(words, 3 * PATIENCE, || {
             let kubectl = lab
                 .kubectl()
                 .unwrap()
                 .arg("--kubeconfig")
                 .arg(lab.kubeconfig_of(node).unwrap());
-            kubectl
-                .args(words.split(' '))
-                .ok()
-                .map_err(|error| error.to_string())
+            kubectl.args(words.split(' ')).attempt()
         })
-        .unwrap()
     };
     kubectl(0, "create configmap before");
     let events = user.account.file("events");
@@ -144,12 +139,7 @@ pub fn kubeadm() {
     watch
         .args(["get", "configmaps", "--watch", "--kubeconfig"])
         .arg(lab.kubeconfig_of(0).unwrap());
-    let mut watch = Leash::from(
-        watch
-            .stdout(fs::File::create(&events).unwrap())
-            .spawn()
-            .unwrap(),
-    );
+    let mut watch = Leash::spawn(watch.stdout(fs::File::create(&events).unwrap()));
     let has_seen = |name| fs::read_to_string(&events).unwrap().contains(name);
     eventually("the watch", || {
         has_seen("before").then_some(()).ok_or_else(String::new)

@@ -102,7 +102,7 @@ fn round(seed: u64) -> String {
         ..Written::default()
     };
     let lab = &round.outage.lab;
-    let missing = written.missing(lab.etcdctl_on([lab.node(serving)]));
+    let missing = written.missing(lab.etcdctl_at(serving));
     let missing = missing.unwrap();
     let avoidable = missing.iter().filter(|key| on_disk.contains(*key)).count();
     let kept_elsewhere = missing
@@ -256,21 +256,15 @@ impl Round {
         let reachable: Vec<_> = self.reachable().collect();
         for _ in 0..8 {
             let report = self.outage.user.health();
-            let findings = report["findings"].as_array().into_iter().flatten();
+            let findings = lab::items_if_any(&report["findings"]);
             // A machine that is no longer listed is only a warning.
             let unlisted = findings.clone().filter(|f| f["id"] == "address-not-listed");
             let serious =
                 findings.filter(|f| f["severity"] == "critical" || f["severity"] == "degraded");
             let ids = Vec::from_iter(serious.clone().chain(unlisted).map(|f| &f["id"]));
-            let steps = report["plan"]["steps"].as_array().into_iter().flatten();
+            let steps = lab::items_if_any(&report["plan"]["steps"]);
             let mut commands = steps
-                .filter(|it| {
-                    it["findings"]
-                        .as_array()
-                        .unwrap()
-                        .iter()
-                        .any(|id| ids.contains(&id))
-                })
+                .filter(|it| lab::items(&it["findings"]).any(|id| ids.contains(&id)))
                 .flat_map(commands_of);
             let is_action = |command: &&str| {
                 // No machine is permanently gone here.
@@ -305,7 +299,7 @@ impl Round {
 
     /// Records the promise of the choice, if any, that has the command which is followed.
     fn note_choice(&mut self, advice: &Value, followed: Option<&str>) {
-        let mut choices = advice["choices"].as_array().into_iter().flatten();
+        let mut choices = lab::items_if_any(&advice["choices"]);
         let choice = choices.find(|choice| commands_of(choice).any(|it| Some(it) == followed));
         let loses = choice.and_then(|choice| choice["loses"].as_str());
         if loses.is_some_and(|it| it.starts_with("no write")) {
@@ -412,7 +406,7 @@ impl Round {
 }
 
 fn commands_of(advice: &Value) -> impl Iterator<Item = &str> {
-    let commands = advice["commands"].as_array().into_iter().flatten();
+    let commands = lab::items_if_any(&advice["commands"]);
     commands.filter_map(Value::as_str)
 }
 

@@ -200,12 +200,7 @@ impl Site {
         }
         assert_eq!(self.voters(), 3);
         for node in 0..3 {
-            assert!(
-                self.etcdctl(node)
-                    .args(["get", &key])
-                    .succeed()
-                    .contains(&key)
-            );
+            lab::assert_contains(&self.etcdctl(node).call(["get", &key]), &key);
             self.put(node, "/marker/after");
             let find = "find /var/lib/etcd /etc -ignore_readdir_race -name '*kubectl-etcd-*' ! -name '*quota*'";
             assert_eq!(
@@ -271,7 +266,7 @@ impl Site {
                         .args(["get", "--prefix", "--consistency=s", "/marker"])
                         .ok()
                         .unwrap_or_default();
-                    read.contains("/marker").then_some(()).ok_or(read)
+                    lab::require(read.contains("/marker"), read)
                 });
             }
             _ => {}
@@ -329,11 +324,11 @@ impl Site {
     }
 
     fn put(&self, node: usize, key: &str) {
-        self.etcdctl(node).args(["put", key, "x"]).succeed();
+        self.etcdctl(node).call(["put", key, "x"]);
     }
 
     fn voters(&self) -> usize {
-        let list = self.etcdctl(0).args(["member", "list"]).succeed();
+        let list = self.etcdctl(0).call(["member", "list"]);
         assert!(
             list.lines()
                 .all(|line| line.contains(" started") && line.ends_with("false")),
@@ -351,7 +346,7 @@ impl Site {
 
     fn etcdctl(&self, node: usize) -> Run {
         match self {
-            Self::Docker(lab) | Self::Kubeadm(lab) => lab.etcdctl_on([lab.node(node)]),
+            Self::Docker(lab) | Self::Kubeadm(lab) => lab.etcdctl_at(node),
             Self::Systemd(lab) => lab.etcdctl(node),
         }
     }

@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use lab::{Lab, LabSpec, Output, PATIENCE, Run, ServiceLab, Style, eventually, until};
+use lab::{Lab, LabSpec, Output, PATIENCE, Run, ServiceLab, Style, eventually};
 use serde_json::Value;
 
 use crate::operator::{Operator, etcdutl, step};
@@ -45,31 +45,22 @@ fn follow(user: &Operator, advice: &Value) {
 }
 
 fn put(etcdctl: impl Fn() -> Run, key: &str) {
-    let read = || {
-        etcdctl()
-            .args(["get", "x"])
-            .ok()
-            .map_err(|error| error.to_string())
-    };
-    until("a quorum", 2 * PATIENCE, read).unwrap();
-    etcdctl()
-        .args(["put", &format!("/test/{key}"), "value"])
-        .succeed();
+    let read = || etcdctl().args(["get", "x"]).attempt();
+    lab::within("a quorum", 2 * PATIENCE, read);
+    etcdctl().call(["put", &format!("/test/{key}"), "value"]);
 }
 
 #[track_caller]
 fn assert_healthy(user: &Operator, etcdctl: impl Fn(usize) -> Run, keys: &[&str]) {
-    until("a healthy cluster", 2 * PATIENCE, || {
+    lab::within("a healthy cluster", 2 * PATIENCE, || {
         let report = user.health();
-        lab::is_healthy(&report, 3)
-            .then_some(())
-            .ok_or_else(|| format!("{:#}", report["findings"]))
-    })
-    .unwrap();
+        lab::require(
+            lab::is_healthy(&report, 3),
+            format!("{:#}", report["findings"]),
+        )
+    });
     for node in 0..3 {
-        let found = etcdctl(node)
-            .args(["get", "/test/", "--prefix", "--keys-only"])
-            .succeed();
+        let found = etcdctl(node).call(["get", "/test/", "--prefix", "--keys-only"]);
         assert_eq!(
             Vec::from_iter(found.lines().filter_map(|key| key.strip_prefix("/test/"))),
             keys
@@ -97,7 +88,7 @@ impl Units {
 
     fn back_up(&self, node: usize) {
         let path = self.lab.node(node).host_path("/var/lib/backup.db");
-        self.lab.etcdctl(node).args(["get", "x"]).succeed();
+        self.lab.etcdctl(node).call(["get", "x"]);
         self.lab
             .etcdctl(node)
             .args(["snapshot", "save"])
@@ -290,7 +281,7 @@ pub fn with_other_flags() {
     units.put(0, "unwanted");
     units.put(1, "c");
     let choices = user.health()["findings"][0]["remedy"]["choices"].take();
-    let mut choices = choices.as_array().unwrap().iter();
+    let mut choices = lab::items(&choices);
     accept(
         choices
             .find(|it| command(it).contains("--source n2"))
@@ -358,7 +349,7 @@ pub fn kubeadm() {
         vec![format!("--ssh=ubuntu@{}", node.address)],
         lab.ssh().wrapper_folder,
     );
-    let etcdctl = |node| lab.etcdctl_on([lab.node(node)]);
+    let etcdctl = |node| lab.etcdctl_at(node);
     let restore = |from: &str, to: &str, later_key: &str| {
         let backup = user.account.file("backup.db");
         etcdctl(0).args(["snapshot", "save"]).arg(&backup).succeed();

@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
-use lab::{Lab, LabSpec, PATIENCE, Run, ServiceLab, Style, until};
+use lab::{Lab, LabSpec, PATIENCE, Run, ServiceLab, Style};
 use serde_json::Value;
 
 use crate::operator::Operator;
@@ -16,8 +16,7 @@ use crate::platforms::operator;
 const SNAPSHOT_COUNT: (&str, &str) = ("snapshot-count", "100");
 
 fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(directory).unwrap();
-    let mut paths: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+    let mut paths: Vec<_> = lab::paths_in(directory).collect();
     paths.retain(|path| path.extension().is_some_and(|end| end == extension));
     paths.sort();
     paths
@@ -46,14 +45,13 @@ fn purge_first_segment(data_dir: &Path) {
 
 /// Pastes the command that health advises, and then runs it for real.
 fn follow_advice(user: &Operator) -> Value {
-    let command = until("the advice to salvage", 2 * PATIENCE, || {
+    let command = lab::within("the advice to salvage", 2 * PATIENCE, || {
         let report = user.health();
         let commands = report["findings"][0]["remedy"]["commands"].as_array();
         let mut commands = commands.into_iter().flatten().filter_map(Value::as_str);
         let command = commands.find(|command| command.contains("recover --dry-run --salvage"));
         command.map(str::to_owned).ok_or(format!("{report:#}"))
-    })
-    .unwrap();
+    });
     let plan = user.paste(&command, &[]);
     println!("{}", plan.stdout);
     plan.assert_exit(4, &[]);
@@ -241,11 +239,10 @@ pub fn kubeadm() {
     let (node, ssh) = (lab.node(0), lab.ssh().wrapper_folder);
     let user = Operator::new(vec![format!("--ssh=ubuntu@{}", node.address)], ssh);
     let kubectl = |words: &str| {
-        until(words, 3 * PATIENCE, || {
-            let kubectl = lab.kubectl().unwrap().args(words.split(' '));
-            kubectl.ok().map_err(|error| error.to_string())
+        lab::within(words, 3 * PATIENCE, || {
+            let kubectl = lab.kubectl_with(words.split(' '));
+            kubectl.attempt()
         })
-        .unwrap()
     };
     lab.run_etcd_with(0, &[SNAPSHOT_COUNT]).unwrap();
     lab.wait_healthy(PATIENCE).unwrap();

@@ -29,9 +29,9 @@ fn stale_leader() {
         "-j",
         "DROP",
     ];
-    iptables().args(rule).succeed();
+    iptables().call(rule);
     for _ in 0..5 {
-        lab.etcdctl_on([lab.node(leader)])
+        lab.etcdctl_at(leader)
             .args(["put", "stale", "x", "--command-timeout=500ms"])
             .try_it();
     }
@@ -39,8 +39,7 @@ fn stale_leader() {
     let mut keys = writers.stop().acknowledged;
     lab.wait_led(leader).unwrap();
     lab.etcdctl_on([lab.node(others[0])])
-        .args(["put", "/writer/newer", "x"])
-        .succeed();
+        .call(["put", "/writer/newer", "x"]);
     keys.insert("/writer/newer".to_owned());
     outage.kill(&others);
     iptables().arg("-F").succeed();
@@ -71,12 +70,7 @@ fn stale_leader() {
         let settings = lab.node(node).docker(["inspect", "etcd"]).succeed();
         assert!(settings.contains(&format!("{}=https://", outage.name(peer))));
     }
-    assert_eq!(
-        lab.etcdctl_on([lab.node(leader)])
-            .args(["get", "stale"])
-            .succeed(),
-        ""
-    );
+    assert_eq!(lab.etcdctl_at(leader).call(["get", "stale"]), "");
 }
 
 /// Destroys the machines of `gone` while clients write to node 0, which therefore has every key.
@@ -88,12 +82,12 @@ fn recover_without(outage: &Outage, gone: &[usize]) -> Keys {
     eventually("the loss of the leader", || {
         let status = outage
             .lab
-            .etcdctl_on([outage.lab.node(0)])
+            .etcdctl_at(0)
             .args(["endpoint", "status"])
             .done()
             .unwrap()
             .stdout;
-        status.contains("no leader").then_some(()).ok_or(status)
+        lab::require(status.contains("no leader"), status)
     });
     let names: Vec<_> = gone.iter().map(|node| outage.name(*node)).collect();
     let flags: Vec<_> = names
@@ -128,11 +122,7 @@ fn two_of_three_gone_and_back() {
             report["healthy_members"],
             json!([outage.lab.member_list(0).unwrap()[0].hex()])
         );
-        assert!(
-            !report["findings"]
-                .to_string()
-                .contains("empty data directory")
-        );
+        lab::assert_lacks(&report["findings"], "empty data directory");
         for old in 1..=returned {
             assert!(report["findings"].to_string().contains(&outage.name(old)));
         }
@@ -216,13 +206,13 @@ pub fn single_member() {
 pub fn authentication() {
     let outage = Outage::new();
     let keys = outage.writers(&[0]).stop().acknowledged;
-    let etcdctl = || outage.lab.etcdctl_on([outage.lab.node(0)]);
+    let etcdctl = || outage.lab.etcdctl_at(0);
     for words in [
         "user add root:s3cret",
         "auth enable",
         "--user=root:s3cret put x y",
     ] {
-        etcdctl().args(words.split(' ')).succeed();
+        etcdctl().call(words.split(' '));
     }
     outage.kill(&[1, 2]);
     outage.corrupt(&[1, 2]);
@@ -321,6 +311,6 @@ pub fn rehearsal() {
         let names = node
             .docker(["ps", "--all", "--format={{.Names}}"])
             .succeed();
-        (names.trim() == "etcd").then_some(()).ok_or(names)
+        lab::require(names.trim() == "etcd", names)
     });
 }

@@ -20,11 +20,7 @@ fn repair_two_of_five(spec: LabSpec, before: impl Fn(&Stand)) -> String {
     let report = stand.diagnose(&[]).json();
     let mut advised = Vec::new();
     for finding in report["findings"].as_array().unwrap() {
-        for command in finding["remedy"]["commands"]
-            .as_array()
-            .into_iter()
-            .flatten()
-        {
+        for command in lab::items_if_any(&finding["remedy"]["commands"]) {
             let words = command
                 .as_str()
                 .unwrap()
@@ -69,7 +65,7 @@ fn a_first_member_that_started_over_does_not_replace_the_one_with_the_data() {
         fs::remove_dir_all(lab.node(node).data_dir().join("member")).unwrap();
     };
     let etcdctl = |node, words: &[&str]| {
-        let run = || lab.etcdctl_on([lab.node(node)]).args(words).ok();
+        let run = || lab.etcdctl_at(node).args(words).ok();
         eventually("an answer", || run().map_err(|e| e.to_string()))
     };
     // As with kubeadm, the first member bootstraps alone and the second joins it.

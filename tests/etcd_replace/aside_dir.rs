@@ -49,10 +49,7 @@ pub fn the_data_of_a_full_disk_leaves_it(stand: &Stand) {
 
     let left = on_node(stand, &["ls", "/var/lib/etcd"]);
     assert!(!left.contains("before-"), "{left}");
-    let copies: Vec<_> = fs::read_dir(&there)
-        .unwrap()
-        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
-        .collect();
+    let copies: Vec<_> = lab::names_in(&there).collect();
     let [copy] = &copies[..] else {
         panic!("one copy, and no unfinished one: {copies:?}");
     };

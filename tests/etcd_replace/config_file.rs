@@ -53,16 +53,11 @@ fn replaced_with_mount(mount: &str) {
     assert_eq!(others(&before), others(&after), "nothing else changed");
     let mode = fs::metadata(&file).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o640);
-    let kept: Vec<_> = fs::read_dir(file.parent().unwrap())
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
+    let kept: Vec<_> = lab::paths_in(file.parent().unwrap())
         .filter(|path| *path != file)
         .collect();
     assert_eq!(kept.len(), 1, "{kept:?}");
-    assert!(
-        kept[0].to_string_lossy().contains("etcd.yaml.before-"),
-        "{kept:?}"
-    );
+    assert_contains(&kept[0].to_string_lossy(), "etcd.yaml.before-");
     assert_eq!(fs::read_to_string(&kept[0]).unwrap(), before);
     stand.assert_survives_restarts(1);
 }

@@ -87,10 +87,7 @@ fn break_and_diagnose(stand: &Stand, fault: &str, finding: &str) {
     let top = &findings[0];
     assert_eq!(top["id"], finding, "{findings:#}");
     // A slow test machine can cause the same finding on other members.
-    let names_the_target = findings
-        .as_array()
-        .unwrap()
-        .iter()
+    let names_the_target = lab::items(&findings)
         .take_while(|other| other["id"] == top["id"] && other["severity"] == top["severity"])
         .any(|other| other["subject"]["name"] == stand.lab.node(TARGET).member_name());
     assert!(
@@ -104,10 +101,7 @@ fn break_and_diagnose(stand: &Stand, fault: &str, finding: &str) {
     );
     if finding == "quorum-lost" {
         assert_eq!(output.code, Some(5), "{findings:#}");
-        assert!(
-            !findings.to_string().contains("etcd-replace node"),
-            "{findings:#}"
-        );
+        lab::assert_lacks(&findings, "etcd-replace node");
     } else if finding == "disk-slow" && output.json()["quorum"]["healthy_voters"] == 3 {
         // The member can answer between two slow writes, and is then only a warning.
         assert!(matches!(output.code, Some(3 | 4)), "{findings:#}");
@@ -145,7 +139,7 @@ fn assert_healthy(stand: &Stand) {
     assert_eq!(output.code, Some(0), "{:#}", report["findings"]);
     assert_eq!(report["quorum"]["healthy_voters"], 3);
     assert_eq!(report["quorum"]["tolerance"], 1);
-    let members = report["observation"]["members"].as_array().unwrap().iter();
+    let members = lab::items(&report["observation"]["members"]);
     let hashes: Vec<_> = members
         .map(|member| &member["hash_kv"]["value"]["hash"])
         .collect();

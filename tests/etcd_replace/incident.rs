@@ -44,9 +44,7 @@ fn the_broken_member_is_replaced_and_everything_of_the_old_one_is_kept() {
     assert_eq!(kept["HostConfig"]["RestartPolicy"]["Name"], "no");
     assert_eq!(kept["State"]["Running"], false);
     let data = stand.lab.node(1).data_dir();
-    let aside = fs::read_dir(&data)
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
+    let aside = lab::paths_in(&data)
         .find(|path| path.to_string_lossy().contains("member.before-"))
         .unwrap();
     let inodes = |list: &[String]| -> Vec<String> {
@@ -54,9 +52,7 @@ fn the_broken_member_is_replaced_and_everything_of_the_old_one_is_kept() {
         list.iter().map(first).collect()
     };
     assert_eq!(inodes(&old_files), inodes(&files(&aside)));
-    let left: Vec<_> = fs::read_dir(&data)
-        .unwrap()
-        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+    let left: Vec<_> = lab::names_in(&data)
         .filter(|name| name.starts_with(".kubectl-etcd"))
         .collect();
     assert!(left.is_empty(), "lock and record are gone: {left:?}");
@@ -69,10 +65,8 @@ fn the_broken_member_is_replaced_and_everything_of_the_old_one_is_kept() {
 
     stand.assert_survives_restarts(1);
     stand.assert_well();
-    let read = stand.lab.etcdctl_on([stand.lab.node(1)]);
-    let read = read
-        .args(["get", "kept", "--consistency=s", "--print-value-only"])
-        .succeed();
+    let read = stand.lab.etcdctl_at(1);
+    let read = read.call(["get", "kept", "--consistency=s", "--print-value-only"]);
     assert_eq!(read.trim(), "value");
     cleanup_refuses_a_mount(&stand, aside.file_name().unwrap().to_str().unwrap());
 }

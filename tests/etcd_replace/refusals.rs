@@ -67,7 +67,7 @@ fn another_member_was_added_and_never_started() {
     // The broken one blocks an add on 3.4, so it goes first, by hand.
     stand.lab.remove_member(2).unwrap();
     eventually("a stranger in the list", || {
-        let add = stand.lab.etcdctl_on([stand.lab.node(0)]);
+        let add = stand.lab.etcdctl_at(0);
         let add = add.args(["member", "add", "stranger", "--learner"]);
         let asked = add.arg("--peer-urls=https://127.0.0.1:9").ok();
         let members = stand.lab.member_list(0).unwrap_or_default();
@@ -259,8 +259,8 @@ pub fn a_paused_process(stand: &Stand) {
 
 /// How far a member's cluster has come, by the answer to a command.
 fn revision(stand: &Stand, node: usize, words: &[&str]) -> u64 {
-    let ctl = stand.lab.etcdctl_on([stand.lab.node(node)]);
-    let answer = ctl.args(words).args(["-w", "json"]).succeed();
+    let ctl = stand.lab.etcdctl_at(node);
+    let answer = ctl.args(words).call(["-w", "json"]);
     let answer: serde_json::Value = serde_json::from_str(&answer).unwrap();
     answer["header"]["revision"].as_u64().unwrap()
 }
@@ -332,9 +332,8 @@ fn a_survivor_with_force_new_cluster() {
 
 fn another_replacement_is_in_progress(stand: &Stand) {
     let holder = r#"{"run":"theirs","who":"ann@there","since":"2026-11-22T10:00:00Z"}"#;
-    let put = stand.lab.etcdctl_on([stand.lab.node(0)]);
-    put.args(["put", "kubectl-etcd.io/replace/lock", holder])
-        .succeed();
+    let put = stand.lab.etcdctl_at(0);
+    put.call(["put", "kubectl-etcd.io/replace/lock", holder]);
     let text = assert_refused(stand, &stand.name(1), "another-replace", 0, 1);
     assert!(text.contains("ann@there"), "{text}");
     stand

@@ -83,11 +83,7 @@ fn it_is_like_the_real_cluster_with_its_data_and_can_be_kept() {
     stand.lab.put("of-the-real-one", "yes").unwrap();
     let snapshot = stand.user.file("snapshot.db");
     let snapshot = snapshot.to_str().unwrap();
-    stand
-        .lab
-        .etcdctl_on([stand.lab.node(1)])
-        .args(["snapshot", "save", snapshot])
-        .succeed();
+    stand.lab.etcdctl_at(1).call(["snapshot", "save", snapshot]);
 
     let name = stand.name(2);
     let access = stand.sockets();

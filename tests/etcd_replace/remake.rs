@@ -59,7 +59,7 @@ impl Stand {
         let machine = self.lab.node(node);
         machine.docker(["rm", "--force", "etcd"]).succeed();
         let create = machine.docker(["create"]).args(&made.options).arg(image);
-        create.args(&made.command).succeed();
+        create.call(&made.command);
         machine.docker(["start", "etcd"]).succeed();
     }
 
@@ -73,16 +73,13 @@ impl Stand {
 
     fn run(&self, node: usize, made: &Made, image: &str) {
         let run = self.lab.node(node).docker(["run", "--detach"]);
-        run.args(&made.options)
-            .arg(image)
-            .args(&made.command)
-            .succeed();
+        run.args(&made.options).arg(image).call(&made.command);
     }
 
     fn prepare(&self, node: usize, change: impl FnOnce(&mut Made)) -> (Made, String) {
         let inspect = self.inspect(node, "etcd");
         let list = |value: &Value| -> Vec<String> {
-            let words = value.as_array().into_iter().flatten();
+            let words = lab::items_if_any(value);
             words.filter_map(Value::as_str).map(str::to_owned).collect()
         };
         let mut made = Made {

@@ -38,7 +38,7 @@ fn members_are_removed_without_losing_a_write() {
     let written = writers.stop();
     println!("{} writes acknowledged", written.acknowledged.len());
     for node in [0, 1] {
-        let lost = written.missing(lab.etcdctl_on([lab.node(node)])).unwrap();
+        let lost = written.missing(lab.etcdctl_at(node)).unwrap();
         assert!(lost.is_empty(), "member {node} lost {lost:?}");
     }
 }
@@ -117,7 +117,7 @@ fn a_member_that_its_peers_reach_is_not_gone(stand: &Stand) {
     let workstation = lab.network().host().to_string();
     let rule = ["-A", "INPUT", "-s", &workstation, "-j", "DROP"];
     let iptables = lab.node(4).in_network(["iptables", "-w"]);
-    iptables.args(rule).succeed();
+    iptables.call(rule);
     let report = health(stand, &access);
     assert_eq!(report["findings"][0]["id"], "member-unreachable");
     assert_eq!(lab::advised(&report, "remove"), [""; 0]);
@@ -158,9 +158,7 @@ fn removed_machines_come_back(stand: &Stand) {
     eventually("a plan that is not refused", || {
         let words = shlex::split(&format!("{join} --dry-run")).unwrap();
         let plan = Output::of(stand.command(&[]).args(words));
-        (plan.code == Some(PLANNED))
-            .then_some(())
-            .ok_or(plan.stdout + &plan.stderr)
+        lab::require(plan.code == Some(PLANNED), plan.stdout + &plan.stderr)
     });
     run(stand, &format!("{join} --yes"), 0, &[]);
     assert_members(stand, &[0, 1, 2, 3]);
@@ -214,8 +212,8 @@ fn the_cluster_shrinks_to_one(stand: &Stand) {
 fn a_failed_join(stand: &Stand) {
     let (lab, access) = (&stand.lab, engines(stand, 1));
     let url = lab.node(1).peer_url();
-    let add = lab.etcdctl_on([lab.node(0)]).args(["member", "add", "n2"]);
-    add.args(["--peer-urls", &url]).succeed();
+    let add = lab.etcdctl_at(0).args(["member", "add", "n2"]);
+    add.call(["--peer-urls", &url]);
     let dry_run = advice(stand, &access, "recover ");
     let report = health(stand, &access);
     let remedy = report["findings"][0]["remedy"]["text"].as_str().unwrap();

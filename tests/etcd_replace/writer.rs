@@ -29,7 +29,7 @@ fn replace_under_writes(stand: &Stand, target: usize, flags: &[&str]) -> Output 
         written.longest_gap,
     );
     for node in 0..lab.members().len() {
-        let lost = written.missing(lab.etcdctl_on([lab.node(node)])).unwrap();
+        let lost = written.missing(lab.etcdctl_at(node)).unwrap();
         assert!(lost.is_empty(), "member {node} lost {lost:?}");
     }
     assert!(
@@ -49,8 +49,5 @@ fn no_acknowledged_write_is_lost() {
 fn no_acknowledged_write_is_lost_when_the_leader_is_replaced() {
     let stand = Stand::new();
     let output = replace_under_writes(&stand, stand.lab.leader().unwrap(), &["--even-if-healthy"]);
-    assert!(
-        !output.stderr.contains("the leader could not be moved"),
-        "{output:?}"
-    );
+    lab::assert_lacks(&output.stderr, "the leader could not be moved");
 }

@@ -91,8 +91,7 @@ fn a_member_that_cannot_start_is_salvaged_and_a_loss_needs_consent() {
     let acknowledged = &killed.client.acknowledged;
 
     let data = killed.copy("no-raft-snapshot");
-    for file in fs::read_dir(data.join("member/snap")).unwrap() {
-        let path = file.unwrap().path();
+    for path in lab::paths_in(data.join("member/snap")) {
         if path != db_of(&data) {
             fs::write(path, "").unwrap();
         }

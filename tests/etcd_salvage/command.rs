@@ -66,14 +66,9 @@ pub fn served(etcd: &Etcd) -> State {
     let all = json!({ "key": b64([0]), "range_end": b64([0]) });
     let answer = etcd.call("/v3/kv/range", &all);
     let leases = etcd.call("/v3/lease/leases", &json!({}))["leases"].take();
-    let leases: Vec<_> = leases
-        .as_array()
-        .into_iter()
-        .flatten()
-        .map(|l| &l["ID"])
-        .collect();
+    let leases: Vec<_> = lab::items_if_any(&leases).map(|l| &l["ID"]).collect();
     let bytes = |field: &Value| STANDARD.decode(field.as_str().unwrap_or_default()).unwrap();
-    let pairs = answer["kvs"].as_array().into_iter().flatten().map(|kv| {
+    let pairs = lab::items_if_any(&answer["kvs"]).map(|kv| {
         assert!(kv.get("lease").is_none_or(|lease| leases.contains(&lease)));
         let key = String::from_utf8_lossy(&bytes(&kv["key"])).into_owned();
         (key, kv["value"].as_str().unwrap_or_default().into())

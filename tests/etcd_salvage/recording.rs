@@ -162,7 +162,7 @@ impl Cluster {
         for member in &self.members[1..] {
             eventually("the member to apply its log", || {
                 let applied = index(member, "raftAppliedIndex");
-                (applied == last).then_some(()).ok_or(applied.to_string())
+                lab::require(applied == last, applied.to_string())
             });
         }
     }
@@ -265,8 +265,7 @@ impl Recording {
 
 /// The segments of a member's log, in order.
 pub fn segments(data: &Path) -> Vec<PathBuf> {
-    let files = fs::read_dir(data.join("member/wal")).unwrap();
-    let mut paths: Vec<_> = files.map(|file| file.unwrap().path()).collect();
+    let mut paths: Vec<_> = lab::paths_in(data.join("member/wal")).collect();
     paths.retain(|path| path.extension().is_some_and(|end| end == "wal"));
     paths.sort();
     paths
@@ -284,8 +283,7 @@ pub fn copy_member(from: &Path, to: &Path, with_database: bool) {
         fs::create_dir_all(to.join(name)).unwrap();
     }
     let copy_of = |path: &Path| to.join(path.strip_prefix(from).unwrap());
-    for file in fs::read_dir(from.join("member/snap")).unwrap() {
-        let path = file.unwrap().path();
+    for path in lab::paths_in(from.join("member/snap")) {
         if with_database || path != db_of(from) {
             fs::copy(&path, copy_of(&path)).unwrap();
         }

@@ -148,8 +148,7 @@ impl Operator {
         eventually("the deletion of old keys", || {
             lab.etcdctl(other)
                 .args(["del", "/writer/", "--prefix"])
-                .ok()
-                .map_err(|error| error.to_string())
+                .attempt()
         });
         let urls = [lab.node(other).client_url()];
         let writers =
@@ -202,7 +201,7 @@ impl Operator {
     pub fn assert_healthy(&self) {
         eventually("a healthy report", || {
             let report = self.health();
-            let mut findings = report["findings"].as_array().unwrap().iter();
+            let mut findings = lab::items(&report["findings"]);
             findings
                 .find(|finding| lab::is_problem(finding))
                 .map_or(Ok(()), |finding| Err(format!("{finding:#}")))

@@ -54,12 +54,7 @@ fn k3s_servers_rejoin_their_cluster() {
     let reset = operator
         .lab
         .shell(0, "/usr/local/bin/k3s server --cluster-reset >&2");
-    assert!(
-        reset
-            .unwrap_err()
-            .to_string()
-            .contains("while server URL is set")
-    );
+    assert_contains(&reset.unwrap_err(), "while server URL is set");
 
     // A removed member with a tombstone. Its next start would create a new cluster.
     let data = K3s.data_dir();
@@ -70,12 +65,9 @@ fn k3s_servers_rejoin_their_cluster() {
         ),
     );
     let findings = operator.health()["findings"].to_string();
-    assert!(
-        findings.contains("would create a new, empty cluster")
-            && !findings.contains("systemctl start")
-            && !findings.contains("etcd-replace restart"),
-        "{findings}"
-    );
+    assert_contains(&findings, "would create a new, empty cluster");
+    lab::assert_lacks(&findings, "systemctl start");
+    lab::assert_lacks(&findings, "etcd-replace restart");
     let members = operator.lab.member_list(1).unwrap();
     let id = members
         .iter()
@@ -87,8 +79,7 @@ fn k3s_servers_rejoin_their_cluster() {
             .lab
             .etcdctl(1)
             .args(["member", "remove", &id])
-            .ok()
-            .map_err(|error| error.to_string())
+            .attempt()
     });
     // Rancher's own restore needs its first node to stay without a `server` setting.
     operator.shell(
@@ -132,7 +123,7 @@ fn http_endpoints_are_read(operator: &Operator) {
         skipped["checks"],
         json!(["disk", "load", "quota", "health pages", "clock"])
     );
-    let names = skipped["members"].as_array().unwrap().iter();
+    let names = lab::items(&skipped["members"]);
     let mut nodes: Vec<_> = names.map(|name| &name.as_str().unwrap()[..2]).collect();
     nodes.sort_unstable();
     assert_eq!(nodes, ["n2", "n3"]);
@@ -248,12 +239,9 @@ fn rke2_servers_rejoin_their_cluster() {
         operator.shell(0, "rm -rf /etc/rancher/rke2/config.yaml.d");
         operator.lab.corrupt(0).unwrap();
         let report = operator.on_node(0, health_binary(), "-o json").stdout;
-        assert!(
-            report.contains("journalctl --unit rke2-server")
-                && report.contains("etcd-replace node")
-                && !report.contains("quorum-lost"),
-            "{report}"
-        );
+        assert_contains(&report, "journalctl --unit rke2-server");
+        assert_contains(&report, "etcd-replace node");
+        lab::assert_lacks(&report, "quorum-lost");
         operator.assert_repairs(0, || operator.replace_with_power_cut(0, step));
     }
 }

@@ -16,21 +16,17 @@ const REFUSED: i32 = 3;
 
 /// Waits until the report has this finding.
 fn report_with(operator: &Operator, id: &str) -> Value {
-    until(id, Duration::from_secs(60), || {
+    lab::within(id, Duration::from_secs(60), || {
         let report = operator.health();
         match ids(&report).contains(&id) {
             true => Ok(report),
             false => Err(format!("{:#}", report["findings"])),
         }
     })
-    .unwrap()
 }
 
 fn ids(report: &Value) -> Vec<&str> {
-    report["findings"]
-        .as_array()
-        .unwrap()
-        .iter()
+    lab::items(&report["findings"])
         .flat_map(|it| it["id"].as_str())
         .collect()
 }
@@ -88,14 +84,8 @@ fn probes_leave_no_false_evidence(operator: &Operator) {
         "systemctl kill -s KILL k3s || pkill -KILL -f '^etcd --config'",
     );
     let report = report_with(operator, "process-restarting");
-    assert!(
-        report["findings"][0]["title"]
-            .to_string()
-            .contains("killed")
-            && !report["findings"].to_string().contains("unknown authority"),
-        "{:#}",
-        report["findings"]
-    );
+    assert_contains(&report["findings"][0]["title"], "killed");
+    lab::assert_lacks(&report["findings"], "unknown authority");
     operator.lab.wait_healthy().unwrap();
 }
 
@@ -261,10 +251,7 @@ fn a_full_rke2_database_with_a_corrupt_member_is_cured() {
     for _ in 0..4 {
         let report = operator.health();
         println!("{:?}\n{:#}", ids(&report), report["plan"]);
-        let commands = report["plan"]["steps"][0]["commands"]
-            .as_array()
-            .into_iter()
-            .flatten();
+        let commands = lab::items_if_any(&report["plan"]["steps"][0]["commands"]);
         commands
             .flat_map(Value::as_str)
             .filter(|it| !it.contains("etcd-health"))
@@ -371,10 +358,9 @@ fn recover_acknowledged_writes(operator: &Operator) {
     operator.replace("rollback --yes", 0, &["rolled back"]);
     let steps = prepare_restore(operator);
     operator.assert_start_is_blocked(2);
-    assert!(
-        operator.health()["plan"]["steps"][0]
-            .to_string()
-            .contains("etcd-replace resume")
+    assert_contains(
+        &operator.health()["plan"]["steps"][0],
+        "etcd-replace resume",
     );
     operator.replace("resume --yes", REFUSED, &["must now restore it"]);
     follow_restore_steps(operator, &steps);
@@ -408,9 +394,5 @@ fn k3s_is_recovered_twice() {
     );
     operator.shell(2, "rm /etc/rancher/k3s/config.yaml.d/50-rancher.yaml");
     follow_restore_steps(operator, &prepare_restore(operator));
-    operator
-        .lab
-        .etcdctl(0)
-        .args(["put", "after", "recovery"])
-        .succeed();
+    operator.lab.etcdctl(0).call(["put", "after", "recovery"]);
 }

@@ -111,12 +111,8 @@ fn etcdadm_rpm_and_config_file_members_are_replaced() {
     );
     let dependent = operator.shell(0, "systemctl show -p InvocationID,ActiveState api");
     set_override(&operator, 0, "ExecStopPost=/bin/sleep infinity");
-    let replacement = Leash::from(
-        operator
-            .command(REPLACE, "node n1 --ssh n1 --even-if-healthy --yes")
-            .spawn()
-            .unwrap(),
-    );
+    let replacement =
+        Leash::spawn(&mut operator.command(REPLACE, "node n1 --ssh n1 --even-if-healthy --yes"));
     operator.shell(
         0,
         "until systemctl show -p SubState etcd | grep stop-post; do sleep 0.2; done",

@@ -67,18 +67,12 @@ impl Site {
     }
 
     pub fn lead(&self, index: usize) {
-        let status = self
-            .lab
-            .etcdctl(index)
-            .args(["endpoint", "status"])
-            .succeed();
+        let status = self.lab.etcdctl(index).call(["endpoint", "status"]);
         let id = status.split(", ").nth(1).unwrap();
         eventually("the transfer of the leadership", || {
             let has_moved =
                 (0..3).any(|from| self.lab.etcdctl(from).args(["move-leader", id]).try_it());
-            has_moved
-                .then_some(())
-                .ok_or_else(|| "no member accepted it".to_owned())
+            lab::require(has_moved, "no member accepted it")
         });
     }
 

@@ -49,9 +49,7 @@ fn a_pattern_covers_the_nodes_of_the_context(user: &Workstation) {
 
     let context = user
         .lab
-        .kubectl()
-        .unwrap()
-        .args(["config", "current-context"])
+        .kubectl_with(["config", "current-context"])
         .succeed();
     let directory = user.account.file(".config/kubectl-etcd/contexts");
     fs::create_dir_all(&directory).unwrap();

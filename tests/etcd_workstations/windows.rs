@@ -72,12 +72,7 @@ fn checks_and_maintenance_work_through_endpoints() {
         "removed",
     );
     assert_eq!(
-        cluster
-            .etcdctl(0)
-            .args(["member", "list"])
-            .succeed()
-            .lines()
-            .count(),
+        cluster.etcdctl(0).call(["member", "list"]).lines().count(),
         4
     );
     assert!(!wine.state("Roaming").exists());
@@ -146,12 +141,7 @@ fn the_printed_repair_pastes_into_powershell_and_an_old_run_is_resumed() {
         lab.node(1).name
     );
     fs::write(wine.path("old.bat"), script).unwrap();
-    let _old = Leash::from(
-        wine.command("wine")
-            .args(["cmd", "/c", "old.bat"])
-            .spawn()
-            .unwrap(),
-    );
+    let _old = Leash::spawn(wine.command("wine").args(["cmd", "/c", "old.bat"]));
     let journal = || {
         let run = fs::read_dir(wine.state("Roaming").join("replace"))
             .ok()?

@@ -45,10 +45,7 @@ pub(super) fn running(engine: &Engine, name: &str) -> bool {
 }
 
 pub(super) fn words(container: &Value) -> Vec<&str> {
-    container["Config"]["Cmd"]
-        .as_array()
-        .unwrap()
-        .iter()
+    lab::items(&container["Config"]["Cmd"])
         .map(|one| one.as_str().unwrap())
         .collect()
 }

@@ -115,13 +115,8 @@ fn networks_aliases_and_addresses_survive() {
         go(engine, &name).good();
         let networks = engine.inspect(&name)["NetworkSettings"]["Networks"].clone();
         assert_eq!(networks[&net]["IPAddress"], json!(ip));
-        let has = |net: &str, alias: &str| {
-            networks[net]["Aliases"]
-                .as_array()
-                .unwrap()
-                .iter()
-                .any(|one| one == alias)
-        };
+        let has =
+            |net: &str, alias: &str| lab::items(&networks[net]["Aliases"]).any(|one| one == alias);
         assert!(has(&net, "one") && has(&other, "Two"), "{networks}");
         for one in names(engine, &name) {
             engine.remove(&one);

@@ -37,10 +37,7 @@ fn a_compose_member_is_replaced() {
     ] {
         site.user.access = access;
         let step = &wait_for(&site.user, "degraded", 3, "db-")["plan"]["steps"][0];
-        assert!(
-            step["commands"][0].to_string().contains("node etcd2"),
-            "{step}"
-        );
+        assert_contains(&step["commands"][0], "node etcd2");
     }
     follow(&site.user, &wait_for(&site.user, "degraded", 3, "db-"));
     follow(
@@ -54,9 +51,9 @@ fn a_compose_member_is_replaced() {
         site.compose(&file, arguments);
         wait_for(&site.user, "healthy", 3, "");
     }
-    assert!(
-        site.shell(0, "docker exec demo-etcd2-1 etcdctl get key")
-            .contains("kept")
+    assert_contains(
+        &site.shell(0, "docker exec demo-etcd2-1 etcdctl get key"),
+        "kept",
     );
     assert_eq!(site.shell(0, "docker ps --all --quiet").lines().count(), 3);
 }
@@ -79,10 +76,9 @@ fn a_single_container_and_its_limits() {
         &["2 separate etcd clusters", "--endpoints http://small:2379"],
     );
     site.user.access += " --endpoints http://small:2379";
-    assert!(
-        wait_for(&site.user, "quorum-lost", 1, "process-oom")["findings"]
-            .to_string()
-            .contains("--memory 6m")
+    assert_contains(
+        &wait_for(&site.user, "quorum-lost", 1, "process-oom")["findings"],
+        "--memory 6m",
     );
 
     site.shell(0, "docker rm small; docker exec -d my-etcd sh -c 'for i in 1 2 3 4 5 6 7 8; do while :; do :; done & done; wait'; docker update --cpu-period 1000000 --cpu-quota 1000 my-etcd");
@@ -106,8 +102,8 @@ fn servers_with_the_same_ids_are_kept_apart() {
         wait_for(&site.user, "healthy", 1, "");
     }
     let user = &site.user;
-    user.expect(
-        &user.health(&format!("--endpoints {}:12379", site.lab.node(0).address)),
+    user.expect_health(
+        &format!("--endpoints {}:12379", site.lab.node(0).address),
         2,
         &["are different processes"],
     );
@@ -115,11 +111,7 @@ fn servers_with_the_same_ids_are_kept_apart() {
     site.shell(1, "docker stop one");
     drop(user.run_until(&user.replace("restart default --yes"), "wait"));
     site.user.access.clone_from(&engines[0]);
-    assert!(
-        !wait_for(&site.user, "healthy", 1, "")["plan"]
-            .to_string()
-            .contains("resume")
-    );
+    lab::assert_lacks(&wait_for(&site.user, "healthy", 1, "")["plan"], "resume");
     site.user.expect(
         &site.user.replace("resume --yes"),
         3,
@@ -134,10 +126,9 @@ fn servers_with_the_same_ids_are_kept_apart() {
         ),
     );
     site.user.access = "--ssh n1".to_owned();
-    assert!(
-        wait_for(&site.user, "healthy", 1, "")
-            .to_string()
-            .contains("were not checked (one)")
+    assert_contains(
+        &wait_for(&site.user, "healthy", 1, ""),
+        "were not checked (one)",
     );
     site.shell(0, "kill -STOP $(cat /var/lib/pid)");
     site.user.timeouts = Some(["2s", "2s"]);

@@ -21,11 +21,7 @@ fn wait_for(user: &User, verdict: &str, rows: usize, finding: &str) -> Value {
             serde_json::from_slice(&std::fs::read(user.file("report.json")).unwrap())
                 .map_err(|_| output.stderr)?;
         let ids = Vec::from_iter(
-            report["findings"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .filter_map(|it| it["id"].as_str()),
+            lab::items_if_any(&report["findings"]).filter_map(|it| it["id"].as_str()),
         );
         let is_expected = report["verdict"] == verdict
             && report["members"].as_array().map(Vec::len) == Some(rows)
@@ -41,11 +37,7 @@ fn wait_for(user: &User, verdict: &str, rows: usize, finding: &str) -> Value {
 /// Runs the commands in the first step of the plan, except for checks.
 #[track_caller]
 fn follow(user: &User, report: &Value) {
-    let commands = report["plan"]["steps"][0]["commands"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .filter_map(Value::as_str);
+    let commands = lab::items(&report["plan"]["steps"][0]["commands"]).filter_map(Value::as_str);
     for command in commands.filter(|it| !it.starts_with("kubectl etcd-health")) {
         let consent = if command.starts_with("kubectl etcd-replace") {
             "--yes"
@@ -112,8 +104,7 @@ impl Engines {
             .env("DOCKER_HOST", self.lab.node(0).docker_host())
             .args(["--project-name", "demo", "--file"])
             .arg(path)
-            .args(arguments)
-            .succeed();
+            .call(arguments);
     }
 
     fn corrupt(&self, node: usize, container: &str, data_dir: &str) {

@@ -117,8 +117,7 @@ fn procfile() {
     .unwrap();
     let report = wait_for(&user, "degraded", 3, "member-refused");
     let step = report["plan"]["steps"][0].to_string();
-    assert!(
-        step.contains("infra2") && !step.contains("@127.0.0.1") && !step.contains("ssh 127.0.0.1"),
-        "{step}"
-    );
+    lab::assert_contains(&step, "infra2");
+    lab::assert_lacks(&step, "@127.0.0.1");
+    lab::assert_lacks(&step, "ssh 127.0.0.1");
 }

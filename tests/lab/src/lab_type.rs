@@ -199,6 +199,11 @@ impl Lab {
         self.ctl().on(nodes)
     }
 
+    /// etcdctl with one node as its only endpoint.
+    pub fn etcdctl_at(&self, node: usize) -> Run {
+        self.etcdctl_on([self.node(node)])
+    }
+
     /// Runs etcdctl against all members.
     ///
     /// # Errors
@@ -221,6 +226,11 @@ impl Lab {
     /// When the lab has no API server.
     pub fn kubectl(&self) -> Result<Run> {
         Ok(self.api()?.kubectl())
+    }
+
+    /// kubectl with these arguments. Fails the test if the lab has no API server.
+    pub fn kubectl_with(&self, args: impl IntoIterator<Item: AsRef<std::ffi::OsStr>>) -> Run {
+        self.kubectl().expect("an API server").args(args)
     }
 
     fn api(&self) -> Result<&Api> {

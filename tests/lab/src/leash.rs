@@ -1,12 +1,19 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::ops::{Deref, DerefMut};
-use std::process::Child;
+use std::process::{Child, Command};
 
 /// A child process that does not outlive its test. One that went on after a failed assertion would
 /// work on the next test's lab.
 #[derive(Debug)]
 pub struct Leash(Child);
+
+impl Leash {
+    /// Starts the command, or fails the test.
+    pub fn spawn(command: &mut Command) -> Self {
+        Self(command.spawn().expect("the program starts"))
+    }
+}
 
 impl From<Child> for Leash {
     fn from(child: Child) -> Self {

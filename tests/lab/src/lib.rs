@@ -68,5 +68,5 @@ pub use slow_link::{LinkSpeed, SlowLink, Traffic};
 pub use spec::LabSpec;
 pub use systemd::{ServiceLab, Style};
 pub use test_run::TestRun;
-pub use wait::{PATIENCE, eventually, until};
+pub use wait::{PATIENCE, eventually, require, until, within};
 pub use writers::{Writers, Written};

@@ -176,6 +176,17 @@ impl Run {
         }
     }
 
+    /// Adds the last arguments and runs it like [`Self::succeed`].
+    #[track_caller]
+    pub fn call<S: AsRef<OsStr>>(self, args: impl IntoIterator<Item = S>) -> String {
+        self.args(args).succeed()
+    }
+
+    /// Runs it like [`Self::ok`], with the error as the text that a wait reports.
+    pub fn attempt(self) -> Result<String, String> {
+        self.ok().map_err(|error| error.to_string())
+    }
+
     /// Runs it for its effect and does not mind failure (clean-up of what may not be there).
     pub fn try_it(self) -> bool {
         self.done().is_ok_and(|done| done.success)

@@ -42,7 +42,13 @@ pub fn until<T>(
 /// Polls like [`until`], and fails the test after [`PATIENCE`].
 #[track_caller]
 pub fn eventually<T>(what: &str, look: impl FnMut() -> std::result::Result<T, String>) -> T {
-    match until(what, PATIENCE, look) {
+    within(what, PATIENCE, look)
+}
+
+/// Polls like [`until`], and fails the test after `limit`.
+#[track_caller]
+pub fn within<T>(what: &str, limit: Duration, look: impl FnMut() -> Result<T, String>) -> T {
+    match until(what, limit, look) {
         Ok(found) => found,
         Err(error) => panic!("{error}"),
     }
@@ -76,6 +82,6 @@ pub fn at_once<T: Sync, R: Send>(
 }
 
 /// Ends a wait if `is_met`, and reports what was seen otherwise.
-pub(crate) fn require(is_met: bool, seen: impl Into<String>) -> Result<(), String> {
+pub fn require(is_met: bool, seen: impl Into<String>) -> Result<(), String> {
     if is_met { Ok(()) } else { Err(seen.into()) }
 }

@@ -10,7 +10,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use lab::fault::Fault;
-use lab::{Lab, LabSpec, PATIENCE, SharedLab, until};
+use lab::{Lab, LabSpec, PATIENCE, SharedLab};
 
 /// Set in a child process that is to hold a lab until it is killed.
 const HOLD: &str = "LAB_TEST_HOLD";
@@ -32,9 +32,9 @@ fn the_incident_shows_and_heals() {
     lab.break_(Fault::named("multiref").unwrap(), 1).unwrap();
     assert!(lab.container_state(1).unwrap().restart_count >= 1);
     let log = lab.node(1).etcd_log(100).unwrap();
-    assert!(
-        log.contains("panic: freepages: failed to get all reachable pages (page "),
-        "{log}"
+    lab::assert_contains(
+        &log,
+        "panic: freepages: failed to get all reachable pages (page ",
     );
     assert!(log.contains(": multiple references"), "{log}");
     assert_eq!(lab.container_state(0).unwrap().status, "running");
@@ -59,9 +59,7 @@ fn diverged_data_differs_in_hash_only() {
 fn the_api_server_knows_the_nodes_and_can_be_stopped() {
     let lab = shared();
     let nodes = || {
-        lab.kubectl()
-            .unwrap()
-            .args(["--request-timeout=30s", "get", "nodes", "-o", "json"])
+        lab.kubectl_with(["--request-timeout=30s", "get", "nodes", "-o", "json"])
             .done()
             .unwrap()
     };
@@ -214,12 +212,11 @@ fn a_killed_test_process_leaves_no_lab() {
     assert!(folder.exists());
     child.kill().unwrap();
     child.wait().unwrap();
-    until("the end of the lab", PATIENCE, || {
+    lab::eventually("the end of the lab", || {
         if folder.exists() {
             Err(format!("{} is there", folder.display()))
         } else {
             Ok(())
         }
-    })
-    .unwrap();
+    });
 }

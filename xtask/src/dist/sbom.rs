@@ -118,10 +118,7 @@ mod tests {
                     used v1.2.3|MIT/Apache-2.0 (*)\n\n";
         let crates = parse(tree);
         let bill = bill(&crates, &package::ALL[2], "v0.1.0", "rustc 1.95.0");
-        let purls: Vec<&str> = bill["components"]
-            .as_array()
-            .unwrap()
-            .iter()
+        let purls: Vec<&str> = lab::items(&bill["components"])
             .filter_map(|one| one["purl"].as_str())
             .collect();
         assert_eq!(

@@ -6,6 +6,8 @@
 pub mod nodes;
 pub mod procedures;
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use model::{
     AccessReport, CertificateFacts, ClusterId, EtcdConfig, HashKv, HttpHealth, ListSource,
@@ -92,29 +94,22 @@ pub fn process(index: usize) -> ProcessObservation {
         ),
     ];
     ProcessObservation {
-        kind: ProcessKind::DockerContainer,
-        name: "etcd".to_owned(),
         id: Some(format!("c{index}")),
         seen_on: format!("ssh://root@10.0.0.{index}"),
-        node: None,
         image: Some("rancher/coreos-etcd:v3.4.23".to_owned()),
-        state: ProcessState::Running,
         state_text: "Up 9 days".to_owned(),
-        exit_code: None,
-        oom_killed: false,
         restart_count: Some(0),
         started_at: Some("2026-11-13T08:00:00Z".parse().unwrap()),
-        finished_at: None,
-        error: None,
         restart_policy: Some("always".to_owned()),
         config: EtcdConfig {
             flags: flags.into_iter().map(|(k, v)| (k.to_owned(), v)).collect(),
             ..EtcdConfig::default()
         },
-        log: Probe::NotTried,
-        pod: None,
-        setup: model::ProcessSetup::default(),
-        host: None,
+        ..ProcessObservation::new(
+            ProcessKind::DockerContainer,
+            "etcd".to_owned(),
+            ProcessState::Running,
+        )
     }
 }
 
@@ -252,6 +247,24 @@ pub fn member_mut(observation: &mut Observation, index: usize) -> &mut MemberObs
         .unwrap()
 }
 
+pub fn listed_mut(observation: &mut Observation, index: usize) -> &mut ListedMember {
+    member_mut(observation, index).listed.as_mut().unwrap()
+}
+
+pub fn flags_mut(observation: &mut Observation, index: usize) -> &mut BTreeMap<String, String> {
+    &mut nodes::process(observation, index).config.flags
+}
+
+pub fn insert_flag(process: &mut ProcessObservation, flag: &str, value: &str) {
+    process.config.flags.insert(flag.into(), value.into());
+}
+
+/// Makes both the member and its node unreachable.
+pub fn lose_node(member: &mut MemberObservation) {
+    fail_all_probes(member, ProbeErrorKind::DialTimeout);
+    member.process = None;
+}
+
 pub fn fail_all_probes(member: &mut MemberObservation, kind: ProbeErrorKind) {
     let message = format!("{kind:?} at {}", member.endpoint.as_deref().unwrap_or(""));
     member.status = Probe::failed(kind, &message);
@@ -316,4 +329,16 @@ pub fn top_finding_id(observation: Observation) -> String {
 pub fn planned_commands(observation: Observation) -> Vec<planner::Command> {
     let steps = assess(observation).plan.steps.into_iter();
     steps.flat_map(|it| it.remedy.commands).collect()
+}
+
+#[track_caller]
+pub fn assert_contains(text: &(impl ToString + ?Sized), phrase: &str) {
+    let text = text.to_string();
+    assert!(text.contains(phrase), "no {phrase:?} in:\n{text}");
+}
+
+#[track_caller]
+pub fn assert_lacks(text: &(impl ToString + ?Sized), phrase: &str) {
+    let text = text.to_string();
+    assert!(!text.contains(phrase), "{phrase:?} is in:\n{text}");
 }

@@ -4,12 +4,16 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
+mod directory;
 mod output;
 mod report;
 mod running;
 mod user;
 
-pub use output::{Output, assert_contains};
-pub use report::{advised, advised_replacement, is_healthy, is_problem, printed_commands};
+pub use directory::{names_in, paths_in};
+pub use output::{Output, assert_contains, assert_lacks};
+pub use report::{
+    advised, advised_replacement, is_healthy, is_problem, items, items_if_any, printed_commands,
+};
 pub use running::Running;
 pub use user::{User, health_binary, user_command};

@@ -14,6 +14,13 @@ pub fn assert_contains(text: &(impl ToString + ?Sized), phrase: &str) {
     assert!(text.contains(phrase), "no {phrase:?} in:\n{text}");
 }
 
+/// Checks that a text or a JSON value does not have the phrase.
+#[track_caller]
+pub fn assert_lacks(text: &(impl ToString + ?Sized), phrase: &str) {
+    let text = text.to_string();
+    assert!(!text.contains(phrase), "{phrase:?} is in:\n{text}");
+}
+
 /// The result of one run of a plugin.
 #[derive(Debug)]
 pub struct Output {

@@ -34,8 +34,7 @@ pub fn advised_replacement(report: &Value) -> Option<Vec<String>> {
 
 /// Every `kubectl etcd-replace VERB` command that a JSON report advises, without the plugin's name.
 pub fn advised(report: &Value, verb: &str) -> Vec<String> {
-    let findings = report["findings"].as_array().into_iter().flatten();
-    findings
+    items_if_any(&report["findings"])
         .flat_map(|finding| match finding["remedy"]["choices"].as_array() {
             Some(choices) => choices.as_slice(),
             None => std::slice::from_ref(&finding["remedy"]),
@@ -46,4 +45,15 @@ pub fn advised(report: &Value, verb: &str) -> Vec<String> {
         .filter(|arguments| arguments.split(' ').next() == Some(verb))
         .map(str::to_owned)
         .collect()
+}
+
+/// The items of a value that must be an array.
+#[track_caller]
+pub fn items(array: &Value) -> std::slice::Iter<'_, Value> {
+    array.as_array().unwrap().iter()
+}
+
+/// The items of an array that may be absent.
+pub fn items_if_any(array: &Value) -> std::slice::Iter<'_, Value> {
+    array.as_array().map(|it| it.iter()).unwrap_or_default()
 }

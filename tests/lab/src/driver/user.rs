@@ -151,6 +151,18 @@ impl User {
         self.run(line).expect(code, phrases)
     }
 
+    /// Runs etcd-health with the access flags, and checks it with [`Output::expect`].
+    #[track_caller]
+    pub fn expect_health(&self, arguments: &str, code: i32, phrases: &[&str]) -> String {
+        self.expect(&self.health(arguments), code, phrases)
+    }
+
+    /// Runs etcd-replace with the access flags, and checks it with [`Output::expect`].
+    #[track_caller]
+    pub fn expect_replace(&self, arguments: &str, code: i32, phrases: &[&str]) -> String {
+        self.expect(&self.replace(arguments), code, phrases)
+    }
+
     /// The directories of etcd-replace's runs.
     pub fn runs(&self) -> impl Iterator<Item = PathBuf> {
         let state = self.variables.get("XDG_STATE_HOME");

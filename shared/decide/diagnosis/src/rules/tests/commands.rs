@@ -56,12 +56,7 @@ const KUBECTL_PREFIX: &str =
 fn kubectl_commands_carry_the_kubeconfig_flags() {
     let mut observation = with_flags(KUBE_FLAGS);
     in_pods(&mut observation, Distribution::Kubeadm);
-    let flags = &mut member_mut(&mut observation, 2)
-        .process
-        .as_mut()
-        .unwrap()
-        .config
-        .flags;
+    let flags = flags_mut(&mut observation, 2);
     for (name, file) in [
         ("trusted-ca-file", "ca.crt"),
         ("cert-file", "server.crt"),
@@ -133,7 +128,7 @@ fn a_backup_uses_the_members_endpoint_even_without_a_visible_process() {
 fn on_a_node_the_certificate_of_its_stopped_container_serves_for_the_others() {
     let mut observation = with_flags(&[]);
     observation.access.via = Via::Local;
-    let process = member_mut(&mut observation, 1).process.as_mut().unwrap();
+    let process = nodes::process(&mut observation, 1);
     process.name = "k8s_etcd_etcd-n1_kube-system_1_0".to_owned();
     process.state = ProcessState::Exited;
     process.seen_on = "unix:///var/run/docker.sock".to_owned();
@@ -261,14 +256,10 @@ fn no_start_is_advised_with_force_new_cluster() {
 #[test]
 fn a_kubelet_s_container_gets_no_restart_policy_of_its_own() {
     let mut observation = cluster(3);
-    let process = member_mut(&mut observation, 2).process.as_mut().unwrap();
+    let process = nodes::process(&mut observation, 2);
     process.restart_policy = Some("no".to_owned());
     assert_eq!(top_finding_id(observation.clone()), "restart-policy");
-    member_mut(&mut observation, 2)
-        .process
-        .as_mut()
-        .unwrap()
-        .name = "k8s_etcd_etcd-n2_x_0".to_owned();
+    nodes::process(&mut observation, 2).name = "k8s_etcd_etcd-n2_x_0".to_owned();
     assert_eq!(findings(observation), []);
 }
 
@@ -279,7 +270,7 @@ fn a_snapshot_is_downloaded_and_its_remote_copy_is_cleared() {
         Commands(observation).snapshot(id, "/s/a.db".as_ref())
     };
     let mut observation = with_flags(&[]);
-    let process = member_mut(&mut observation, 2).process.as_mut().unwrap();
+    let process = nodes::process(&mut observation, 2);
     process.seen_on = "unix:///a".to_owned();
     let in_container = [
         "mkdir -p -m 700 /s",
@@ -290,12 +281,7 @@ fn a_snapshot_is_downloaded_and_its_remote_copy_is_cleared() {
     ];
     assert_eq!(snapshot_commands(&observation), in_container);
 
-    let flags = &mut member_mut(&mut observation, 2)
-        .process
-        .as_mut()
-        .unwrap()
-        .config
-        .flags;
+    let flags = flags_mut(&mut observation, 2);
     flags.insert("data-dir".to_owned(), "/var/lib/etcd".to_owned());
     in_pods(&mut observation, Distribution::Kubeadm);
     let in_pod = [

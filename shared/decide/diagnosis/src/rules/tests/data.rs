@@ -30,10 +30,9 @@ fn the_minority_of_differing_hashes_is_named() {
             name: "etcd-n3".to_owned()
         }
     );
-    assert!(
-        finding
-            .cause
-            .contains("the data of etcd-n3 differs from the majority (etcd-n1, etcd-n2)")
+    assert_contains(
+        &finding.cause,
+        "the data of etcd-n3 differs from the majority (etcd-n1, etcd-n2)",
     );
     // The snapshot is copied out, because it would be lost with the container.
     let steps = Vec::from_iter(finding.remedy.commands[0].split(" &&\n"));
@@ -312,12 +311,7 @@ fn a_guessed_quota_is_never_critical() {
 fn the_quota_flag_is_used_if_etcd_reports_no_quota() {
     let mut observation = cluster(3);
     set_size(&mut observation, 2, 1950, 1950, 0);
-    let flags = &mut member_mut(&mut observation, 2)
-        .process
-        .as_mut()
-        .unwrap()
-        .config
-        .flags;
+    let flags = flags_mut(&mut observation, 2);
     flags.insert("quota-backend-bytes".to_owned(), (8i64 << 30).to_string());
     assert_eq!(findings(observation), []);
 }
@@ -395,8 +389,5 @@ fn etcdctl_gets_the_endpoint_for_a_non_default_port() {
     let mut observation = cluster(3);
     member_mut(&mut observation, 2).endpoint = Some("https://10.0.0.2:22379".to_owned());
     let command = Commands(&observation).etcdctl(Some(id(2)), "alarm list");
-    assert!(
-        command.contains(" --env ETCDCTL_ENDPOINTS=https://10.0.0.2:22379 "),
-        "{command}"
-    );
+    assert_contains(&command, " --env ETCDCTL_ENDPOINTS=https://10.0.0.2:22379 ");
 }

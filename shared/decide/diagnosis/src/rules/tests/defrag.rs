@@ -75,11 +75,7 @@ fn a_defect_blocks_only_where_it_applies() {
         ("3.5.6", 0, 4, false),
     ] {
         let mut observation = cluster(3);
-        member_mut(&mut observation, 2)
-            .process
-            .as_mut()
-            .unwrap()
-            .kind = ProcessKind::Pod;
+        nodes::process(&mut observation, 2).kind = ProcessKind::Pod;
         edit_status(&mut observation, 2, |status| {
             status.version = version.to_owned();
             status.raft_applied_index -= lag;
@@ -278,16 +274,13 @@ fn different_data_blocks_unless_the_alarm_blocks_its_repair() {
 #[test]
 fn a_member_with_a_deleted_database_is_replaced_and_not_restarted() {
     let mut observation = cluster(3);
-    let process = member_mut(&mut observation, 2).process.as_mut().unwrap();
+    let process = nodes::process(&mut observation, 2);
     process.host.get_or_insert_default().displaced_database =
         Some("/var/lib/etcd/member/snap/db (deleted)".to_owned());
     assert_eq!(blockers(&observation), [RefusalId::MemberUnhealthy]);
     let found = findings(observation);
     let finding = found.iter().find(|it| it.id == "data-displaced").unwrap();
     let commands = &finding.remedy.commands;
-    assert!(
-        commands[0].contains("etcd-replace snapshot"),
-        "{commands:?}"
-    );
+    assert_contains(&commands[0], "etcd-replace snapshot");
     assert!(commands[1].contains("etcd-replace node"), "{commands:?}");
 }

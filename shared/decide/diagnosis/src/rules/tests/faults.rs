@@ -124,11 +124,8 @@ fn mismatched(observation: &mut Observation) {
 }
 
 fn set_force_new_cluster(observation: &mut Observation) {
-    let process = member_mut(observation, 3).process.as_mut().unwrap();
-    process
-        .config
-        .flags
-        .insert("force-new-cluster".to_owned(), "true".to_owned());
+    let process = nodes::process(observation, 3);
+    insert_flag(process, "force-new-cluster", "true");
 }
 
 /// etcd-n3 has become a single-member cluster, which removed the other two members.
@@ -143,13 +140,8 @@ fn restarted_with_force_new_cluster(observation: &mut Observation) {
         process.state = ProcessState::Restarting;
         process.state_text = "Restarting (0) 3 seconds ago".to_owned();
     }
-    let peer = member_mut(observation, 1)
-        .process
-        .as_ref()
-        .unwrap()
-        .log
-        .clone();
-    member_mut(observation, 2).process.as_mut().unwrap().log = peer;
+    let peer = nodes::process(observation, 1).log.clone();
+    nodes::process(observation, 2).log = peer;
 }
 
 fn never_started(observation: &mut Observation) {
@@ -225,16 +217,11 @@ fn unreachable(observation: &mut Observation) {
 
 fn paused(observation: &mut Observation) {
     hangs(observation);
-    member_mut(observation, 3).process.as_mut().unwrap().state = ProcessState::Paused;
+    nodes::process(observation, 3).state = ProcessState::Paused;
 }
 
 fn stop(observation: &mut Observation, count: usize) {
-    let log = member_mut(observation, 3)
-        .process
-        .as_ref()
-        .unwrap()
-        .log
-        .clone();
+    let log = nodes::process(observation, 3).log.clone();
     for index in (1..=3).rev().take(count) {
         let member = member_mut(observation, index);
         fail_all_probes(member, ProbeErrorKind::Refused);

@@ -119,12 +119,7 @@ fn equal_hashes_at_an_old_revision_make_no_majority() {
     }
     let found = findings(observation.clone());
     assert_eq!((found.len(), &found[0].subject), (1, &Subject::Cluster));
-    assert!(
-        found[0]
-            .remedy
-            .text
-            .contains("The data of etcd-n3 includes")
-    );
+    assert_contains(&found[0].remedy.text, "The data of etcd-n3 includes");
     assert_eq!(
         choices(&found[0].remedy)[..2],
         [
@@ -186,8 +181,5 @@ fn slow_requests_before_a_kill_do_not_hide_the_start_command() {
     let line = r#"2026-11-22 07:59:58.000000 W | etcdserver: request "put" with result "size:5" took too long (104.8ms) to execute"#;
     set_log(member, &[line; 10]);
     let remedy = findings(observation).remove(0).remedy;
-    assert!(
-        remedy.commands.concat().contains(" restart etcd-n2"),
-        "{remedy:?}"
-    );
+    assert_contains(&remedy.commands.concat(), " restart etcd-n2");
 }

@@ -102,11 +102,7 @@ fn a_wrong_owner_is_corrected_first_even_without_a_logged_error() {
     for index in 1..=3 {
         crash_loop(member_mut(&mut observation, index), &[]);
     }
-    member_mut(&mut observation, 3)
-        .process
-        .as_mut()
-        .unwrap()
-        .host = Some(HostFacts {
+    nodes::process(&mut observation, 3).host = Some(HostFacts {
         storage: Some(owned_by_root("/d")),
         ..HostFacts::default()
     });
@@ -240,7 +236,7 @@ fn an_empty_member_is_stopped_before_its_node_is_repaired() {
     for index in 1..=3 {
         crash_loop(member_mut(&mut observation, index), &[]);
     }
-    let process = member_mut(&mut observation, 3).process.as_mut().unwrap();
+    let process = nodes::process(&mut observation, 3);
     process.host.get_or_insert_default().storage = Some(storage);
     let view = ClusterView::new(&observation);
     assert!(would_fail(&view, &view.members[2]).unwrap().commands[0].contains("stop etcd"));
@@ -256,12 +252,8 @@ fn a_dry_run_that_would_refuse_is_announced() {
     for index in 1..=3 {
         crash_loop(member_mut(&mut observation, index), &[]);
     }
-    assert!(
-        !planned_commands(observation.clone())
-            .concat()
-            .contains("chown")
-    );
-    let process = member_mut(&mut observation, 3).process.as_mut().unwrap();
+    assert_lacks(&planned_commands(observation.clone()).concat(), "chown");
+    let process = nodes::process(&mut observation, 3);
     process.state = ProcessState::Exited;
     process.host.get_or_insert_default().storage = Some(owned_by_root("/d"));
     assert!(planned_commands(observation)[0].contains("chown"));

@@ -101,7 +101,7 @@ fn a_member_with_more_data_needs_a_choice_and_a_namesake_is_not_replaced() {
     let member = member_mut(&mut foreign, 2);
     set_response_ids(member, ClusterId(0xbad), MemberId(0xbad2));
     let mut namesakes = foreign.clone();
-    member_mut(&mut namesakes, 3).listed.as_mut().unwrap().name = "etcd-n2".to_owned();
+    listed_mut(&mut namesakes, 3).name = "etcd-n2".to_owned();
     if let Probe::Answered { value, .. } = &mut member_mut(&mut foreign, 2).linearizable_read {
         value.header.revision = 5000;
     }
@@ -113,10 +113,7 @@ fn a_member_with_more_data_needs_a_choice_and_a_namesake_is_not_replaced() {
     );
     assert!(!choices[0].commands[0].contains("--even-if"));
     let remedy = findings(namesakes).remove(0).remedy;
-    assert!(
-        remedy.text.contains("are both named \"etcd-n2\""),
-        "{remedy:?}"
-    );
+    assert_contains(&remedy.text, "are both named \"etcd-n2\"");
     assert!(remedy.commands.is_empty(), "{remedy:?}");
 }
 
@@ -140,10 +137,10 @@ fn a_mismatch_is_explained_by_the_processs_own_flags() {
     let assessment = assess(observation);
     let finding = &assessment.findings[0];
     assert_eq!(finding.id, "cluster-id-mismatch");
-    assert!(finding.cause.contains(&format!(
-        "{} is the id that its flags produce",
-        derived.cluster
-    )));
+    assert_contains(
+        &finding.cause,
+        &format!("{} is the id that its flags produce", derived.cluster),
+    );
     assert!(finding.evidence.iter().any(|e| {
         e.text
             .starts_with("--initial-cluster-state=new --initial-cluster-token=")
@@ -162,14 +159,8 @@ fn another_member_at_the_address_is_reported() {
 
 fn with_flag(index: usize, flag: &str, value: &str) -> model::Observation {
     let mut observation = cluster(3);
-    let process = member_mut(&mut observation, index)
-        .process
-        .as_mut()
-        .unwrap();
-    process
-        .config
-        .flags
-        .insert(flag.to_owned(), value.to_owned());
+    let process = nodes::process(&mut observation, index);
+    insert_flag(process, flag, value);
     observation
 }
 

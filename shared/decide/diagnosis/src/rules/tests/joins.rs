@@ -16,11 +16,8 @@ fn over_ssh(size: usize) -> Observation {
 }
 
 pub(super) fn set_flag(observation: &mut Observation, index: usize, flag: &str, value: &str) {
-    let process = member_mut(observation, index).process.as_mut().unwrap();
-    process
-        .config
-        .flags
-        .insert(flag.to_owned(), value.to_owned());
+    let process = nodes::process(observation, index);
+    insert_flag(process, flag, value);
 }
 
 /// The third member is stopped.
@@ -66,11 +63,7 @@ fn a_missing_voter_is_reached_like_the_member_that_names_it() {
         ("ssh://me@[fd00::1]", "me@10.0.0.3"),
     ] {
         let mut observation = over_ssh(2);
-        member_mut(&mut observation, 1)
-            .process
-            .as_mut()
-            .unwrap()
-            .seen_on = login.to_owned();
+        nodes::process(&mut observation, 1).seen_on = login.to_owned();
         assert_eq!(
             advice(observation),
             [format!("kubectl etcd-health --ssh first --ssh {expected}")]
@@ -127,17 +120,16 @@ fn a_learner_explains_the_missing_voter_and_is_promoted_once_it_has_caught_up() 
 #[test]
 fn a_wiped_member_is_replaced_and_not_started() {
     assert_eq!(advice(with_stopped_member(true)), [REPLACE_COMMAND]);
-    assert!(
-        advice(with_stopped_member(false))
-            .concat()
-            .contains(" restart etcd-n3")
+    assert_contains(
+        &advice(with_stopped_member(false)).concat(),
+        " restart etcd-n3",
     );
 }
 
 #[test]
 fn an_unstarted_entry_is_finished_or_cancelled() {
     let mut observation = with_stopped_member(true);
-    let entry = member_mut(&mut observation, 3).listed.as_mut().unwrap();
+    let entry = listed_mut(&mut observation, 3);
     (entry.name, entry.client_urls) = Default::default();
     let choices = findings(observation.clone()).remove(0).remedy.choices;
     assert_eq!(choices[0].commands, [REPLACE_COMMAND]);

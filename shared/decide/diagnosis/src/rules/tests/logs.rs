@@ -90,12 +90,7 @@ fn a_second_broken_member_forbids_the_replacement() {
     let found = findings(observation);
     assert_eq!(found[0].id, "quorum-lost");
     // The advice names the stopped member, because the damaged one cannot start.
-    assert!(
-        found[0]
-            .remedy
-            .text
-            .contains("Check the files of etcd-n3 before")
-    );
+    assert_contains(&found[0].remedy.text, "Check the files of etcd-n3 before");
     assert!(found[0].remedy.commands[0].contains("recover --dry-run"));
     let damaged = found.iter().find(|f| f.id == "db-multiref").unwrap();
     assert!(damaged.remedy.commands.is_empty());
@@ -274,7 +269,7 @@ fn slow_fsyncs_in_the_log_of_a_healthy_member_are_a_warning() {
 fn a_mismatch_in_the_log_is_explained_by_the_flags() {
     let mut observation = cluster(3);
     let derived_id = {
-        let process = member_mut(&mut observation, 2).process.as_ref().unwrap();
+        let process = nodes::process(&mut observation, 2);
         crate::rules::bootstrap_ids(&process.config)
             .unwrap()
             .cluster
@@ -287,12 +282,9 @@ fn a_mismatch_in_the_log_is_explained_by_the_flags() {
     set_log(member, &[&line, &line, &line]);
     let found = findings(observation);
     assert_eq!(found[0].id, "cluster-id-mismatch");
-    assert!(
-        found[0]
-            .cause
-            .contains(&format!("{derived_id} is the id that its flags produce")),
-        "{}",
-        found[0].cause
+    assert_contains(
+        &found[0].cause,
+        &format!("{derived_id} is the id that its flags produce"),
     );
 }
 
@@ -340,11 +332,8 @@ fn a_removed_member_that_still_starts_is_on_top() {
 #[test]
 fn a_survivor_with_force_new_cluster_forbids_the_replacement() {
     let mut observation = removed();
-    let process = member_mut(&mut observation, 1).process.as_mut().unwrap();
-    process
-        .config
-        .flags
-        .insert("force-new-cluster".to_owned(), "true".to_owned());
+    let process = nodes::process(&mut observation, 1);
+    insert_flag(process, "force-new-cluster", "true");
     let found = findings(observation);
     assert_eq!(found[0].id, "force-new-cluster-left");
     assert_eq!(found[0].symptoms, ["even-voters", "member-removed"]);
@@ -354,7 +343,7 @@ fn a_survivor_with_force_new_cluster_forbids_the_replacement() {
 #[test]
 fn a_process_of_another_cluster_is_not_to_be_replaced() {
     let mut observation = removed();
-    let process = member_mut(&mut observation, 3).process.as_mut().unwrap();
+    let process = nodes::process(&mut observation, 3);
     process.config.flags.insert(
         "initial-cluster".to_owned(),
         "x=https://192.0.2.1:2380".to_owned(),

@@ -76,19 +76,11 @@ fn voters_are_not_counted_from_the_flags() {
 #[test]
 fn duplicates_are_found_and_loopback_urls_are_not() {
     let mut observation = cluster(3);
-    member_mut(&mut observation, 3)
-        .listed
-        .as_mut()
-        .unwrap()
-        .name = "etcd-n1".to_owned();
+    listed_mut(&mut observation, 3).name = "etcd-n1".to_owned();
     assert_eq!(top_finding_id(observation), "duplicate-name");
 
     let mut observation = cluster(3);
-    member_mut(&mut observation, 3)
-        .listed
-        .as_mut()
-        .unwrap()
-        .peer_urls = vec!["https://10.0.0.1:2380".to_owned()];
+    listed_mut(&mut observation, 3).peer_urls = vec!["https://10.0.0.1:2380".to_owned()];
     assert!(
         findings(observation)
             .iter()
@@ -99,7 +91,7 @@ fn duplicates_are_found_and_loopback_urls_are_not() {
     let service = "https://etcd.databases.svc:2379".to_owned();
     let mut observation = cluster(3);
     for index in 1..=3 {
-        let listed = member_mut(&mut observation, index).listed.as_mut().unwrap();
+        let listed = listed_mut(&mut observation, index);
         listed.client_urls.push(service.clone());
     }
     assert!(
@@ -107,21 +99,13 @@ fn duplicates_are_found_and_loopback_urls_are_not() {
             .iter()
             .all(|f| f.id != "duplicate-url")
     );
-    member_mut(&mut observation, 3)
-        .listed
-        .as_mut()
-        .unwrap()
-        .client_urls = vec![service];
+    listed_mut(&mut observation, 3).client_urls = vec![service];
     assert_eq!(top_finding_id(observation), "duplicate-url");
 
     // k0s advertises a loopback client URL at each member.
     let mut observation = cluster(3);
     for index in 1..=3 {
-        member_mut(&mut observation, index)
-            .listed
-            .as_mut()
-            .unwrap()
-            .client_urls = vec!["https://127.0.0.1:2379".to_owned()];
+        listed_mut(&mut observation, index).client_urls = vec!["https://127.0.0.1:2379".to_owned()];
     }
     assert_eq!(findings(observation), []);
 }
@@ -274,8 +258,7 @@ fn a_node_finding_is_merged_only_if_its_member_is_unhealthy() {
         ["node-not-ready", "node-pressure"]
     );
     let member = member_mut(&mut observation, 2);
-    fail_all_probes(member, ProbeErrorKind::DialTimeout);
-    member.process = None;
+    lose_node(member);
     let broken = findings(observation);
     assert_eq!(broken[0].id, "member-unreachable");
     assert_eq!(broken[0].symptoms, ["node-not-ready"]);
@@ -388,7 +371,7 @@ fn a_stopped_container_beside_a_member_is_not_reported() {
 fn the_first_member_of_an_unfinished_recovery_is_not_a_healthy_cluster() {
     let run = "20261228T113844Z-recovery-12310";
     let mut observation = cluster(1);
-    let process = member_mut(&mut observation, 1).process.as_mut().unwrap();
+    let process = nodes::process(&mut observation, 1);
     process.host.get_or_insert_default().recovery_run = Some(run.to_owned());
     let mut stopped = observation.clone();
     let member = member_mut(&mut stopped, 1);

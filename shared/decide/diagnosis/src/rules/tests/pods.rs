@@ -9,7 +9,10 @@ use model::{
 };
 
 use crate::report::Severity;
-use crate::testing::{cluster, crash_loop, fail_all_probes, findings, member_mut, top_finding_id};
+use crate::testing::{
+    assert_contains, cluster, crash_loop, fail_all_probes, findings, flags_mut, member_mut, nodes,
+    top_finding_id,
+};
 
 /// A healthy cluster in static pods, etcd-nI on node nI.
 fn in_pods() -> Observation {
@@ -104,11 +107,7 @@ fn a_failed_image_pull_is_reported() {
     process.state_text = "ImagePullBackOff".to_owned();
     process.error = Some("Back-off pulling image".to_owned());
     assert_eq!(top_finding_id(observation.clone()), "pod-image");
-    member_mut(&mut observation, 3)
-        .process
-        .as_mut()
-        .unwrap()
-        .state_text = "ContainerCreating".to_owned();
+    nodes::process(&mut observation, 3).state_text = "ContainerCreating".to_owned();
     assert_eq!(top_finding_id(observation), "process-created");
 }
 
@@ -127,11 +126,7 @@ fn a_recent_failed_mount_is_reported() {
     facts(member).events = vec![mount];
     let found = findings(observation.clone());
     assert_eq!(found[0].id, "pod-cannot-start");
-    assert!(
-        found[0].evidence[0]
-            .text
-            .contains("/etc/kubernetes/pki/etcd")
-    );
+    assert_contains(&found[0].evidence[0].text, "/etc/kubernetes/pki/etcd");
     // An old event is ignored.
     let events = &mut facts(member_mut(&mut observation, 2)).events;
     events[0].last_at = Some("2026-11-22T07:30:00Z".parse().unwrap());
@@ -198,7 +193,7 @@ fn the_termination_message_explains_a_crashed_container() {
 #[test]
 fn a_stale_crash_loop_status_is_only_informational() {
     let mut observation = in_pods();
-    let process = member_mut(&mut observation, 2).process.as_mut().unwrap();
+    let process = nodes::process(&mut observation, 2);
     process.state = ProcessState::Restarting;
     process.state_text = "CrashLoopBackOff".to_owned();
     let found = findings(observation);
@@ -262,11 +257,7 @@ fn with_folder(files: Vec<ManifestFile>) -> Observation {
 }
 
 fn manifest(name: &str) -> ManifestFile {
-    let config = member_mut(&mut in_pods(), 2)
-        .process
-        .clone()
-        .unwrap()
-        .config;
+    let config = nodes::process(&mut in_pods(), 2).config.clone();
     ManifestFile {
         name: name.to_owned(),
         config: Some(config),
@@ -282,11 +273,7 @@ fn a_copy_in_the_manifest_folder_is_found_and_named() {
         manifest("etcd.yaml.backup"),
     ]));
     assert_eq!(found[0].id, "manifest-extra");
-    assert!(
-        found[0].cause.contains("etcd.yaml.backup"),
-        "{}",
-        found[0].cause
-    );
+    assert_contains(&found[0].cause, "etcd.yaml.backup");
     assert_eq!(
         found[0].remedy.commands,
         [
@@ -327,12 +314,7 @@ fn an_invalid_or_unapplied_manifest_is_reported() {
     );
     // The variables that the kubelet adds for a Service called etcd are not settings.
     let mut with_service = with_folder(vec![manifest("etcd.yaml")]);
-    let runs = &mut member_mut(&mut with_service, 2)
-        .process
-        .as_mut()
-        .unwrap()
-        .config
-        .flags;
+    let runs = flags_mut(&mut with_service, 2);
     runs.insert("service-host".to_owned(), "10.96.0.9".to_owned());
     assert_eq!(findings(with_service), []);
     let mut changed = manifest("etcd.yaml");
@@ -341,12 +323,9 @@ fn an_invalid_or_unapplied_manifest_is_reported() {
     flags.insert("root-password".to_owned(), "hunter2".to_owned());
     let found = findings(with_folder(vec![changed]));
     assert_eq!(found[0].id, "manifest-not-applied");
-    assert!(
-        found[0].evidence[0]
-            .text
-            .contains("--quota-backend-bytes: 8589934592 in the file, nothing in the pod"),
-        "{:?}",
-        found[0].evidence
+    assert_contains(
+        &found[0].evidence[0].text,
+        "--quota-backend-bytes: 8589934592 in the file, nothing in the pod",
     );
     assert!(!found[0].evidence[0].text.contains("hunter2"));
 }

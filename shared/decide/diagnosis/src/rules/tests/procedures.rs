@@ -13,8 +13,8 @@ use crate::testing::nodes::{
     set_urls, stopped_by_kubelet, with_moved_members,
 };
 use crate::testing::{
-    answered, cluster, crash_loop, fail_all_probes, finding_ids, findings, listed, member_mut,
-    top_finding_id,
+    answered, assert_contains, cluster, crash_loop, fail_all_probes, finding_ids, findings, listed,
+    listed_mut, member_mut, top_finding_id,
 };
 
 /// Returns the steps of a procedure, after checking that only the final check is outside the chain.
@@ -163,7 +163,7 @@ fn no_address_is_guessed_and_no_certificate_is_assumed() {
 #[test]
 fn a_healthy_member_that_is_listed_at_localhost_is_a_warning() {
     let mut observation = cluster_over_ssh(1, None);
-    let entry = member_mut(&mut observation, 1).listed.as_mut().unwrap();
+    let entry = listed_mut(&mut observation, 1);
     entry.peer_urls = vec!["http://localhost:2380".to_owned()];
     let finding = findings(observation).remove(0);
     assert_eq!(
@@ -264,11 +264,7 @@ fn the_reasons_for_which_the_kubelet_stops_etcd_are_told_apart() {
     for (observation, id) in cases {
         let assessment = assess(observation);
         assert_eq!(finding_ids(&assessment), [id, "single-voter"]);
-        assert!(
-            assessment.findings[0]
-                .cause
-                .contains("leave the data intact")
-        );
+        assert_contains(&assessment.findings[0].cause, "leave the data intact");
     }
     let mut killed = stopped_by_kubelet(|it| it.last_termination.as_mut().unwrap().exit_code = 137);
     process(&mut killed, 1).oom_killed = true;

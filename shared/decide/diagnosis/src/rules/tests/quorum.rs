@@ -98,8 +98,7 @@ fn all_three_stopped_is_quorum_lost() {
 fn nothing_answering_and_no_process_seen_is_unknown_not_lost() {
     let mut observation = cluster(3);
     for member in &mut observation.members {
-        fail_all_probes(member, ProbeErrorKind::DialTimeout);
-        member.process = None;
+        lose_node(member);
     }
     let assessment = assess(observation);
     assert_eq!(assessment.verdict, Verdict::Unknown);
@@ -111,9 +110,7 @@ fn nothing_answering_and_no_process_seen_is_unknown_not_lost() {
 fn a_linearizable_read_proves_a_quorum_despite_unreachable_voters() {
     let mut observation = cluster(5);
     for index in [3, 4, 5] {
-        let member = member_mut(&mut observation, index);
-        fail_all_probes(member, ProbeErrorKind::DialTimeout);
-        member.process = None;
+        lose_node(member_mut(&mut observation, index));
     }
     let assessment = assess(observation);
     assert_eq!(assessment.verdict, Verdict::Degraded);
@@ -125,24 +122,17 @@ fn one_survivor_without_a_leader_means_quorum_lost_from_here() {
     let mut observation = cluster(3);
     isolate(member_mut(&mut observation, 1));
     for index in [2, 3] {
-        let member = member_mut(&mut observation, index);
-        fail_all_probes(member, ProbeErrorKind::DialTimeout);
-        member.process = None;
+        lose_node(member_mut(&mut observation, index));
     }
     let assessment = assess(observation);
     assert_eq!(assessment.verdict, Verdict::QuorumLost);
-    assert!(
-        assessment
-            .summary
-            .contains("2 unreachable, which may be running with their own quorum")
+    assert_contains(
+        &assessment.summary,
+        "2 unreachable, which may be running with their own quorum",
     );
     let top = &assessment.findings[0];
     assert_eq!(top.title, "the members that answer have no quorum");
-    assert!(
-        top.cause.contains("if the network is split"),
-        "{}",
-        top.cause
-    );
+    assert_contains(&top.cause, "if the network is split");
 }
 
 #[test]
@@ -221,12 +211,7 @@ fn two_corrupt_members_and_a_restarted_survivor_need_a_restore() {
     let slow = "2026-11-22 07:59:43.251403 W | wal: sync duration of 2.1s, expected less than 1s";
     set_log(member_mut(&mut observation, 1), &[slow; 3]);
     let found = findings(observation);
-    assert!(
-        found[0]
-            .remedy
-            .text
-            .contains("data of etcd-n2, etcd-n3 is damaged")
-    );
+    assert_contains(&found[0].remedy.text, "data of etcd-n2, etcd-n3 is damaged");
     let survivor = found
         .iter()
         .find(|f| f.subject.to_string() == "member etcd-n1");
@@ -291,8 +276,7 @@ fn cluster_with(conditions: &[MemberCondition]) -> model::Observation {
                 member.process = None;
             }
             MemberCondition::Unreachable => {
-                fail_all_probes(member, ProbeErrorKind::DialTimeout);
-                member.process = None;
+                lose_node(member);
             }
             MemberCondition::Hangs => fail_all_probes(member, ProbeErrorKind::NoAnswer),
         }
@@ -357,9 +341,6 @@ fn with_only_a_kubeconfig_the_next_check_uses_ssh_and_the_running_member_is_left
         ProbeErrorKind::ClientCertificate,
     );
     let remedy = findings(observation).remove(0).remedy;
-    assert!(
-        remedy.text.contains("files of etcd-n2, etcd-n3 before"),
-        "{remedy:?}"
-    );
+    assert_contains(&remedy.text, "files of etcd-n2, etcd-n3 before");
     assert_eq!(remedy.commands[0], "kubectl etcd-health --ssh '{address}'");
 }

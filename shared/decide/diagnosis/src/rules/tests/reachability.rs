@@ -48,8 +48,7 @@ fn with_only_endpoints_the_remedy_says_how_to_include_the_log() {
 fn unreachable_is_not_dead_so_no_replacement_is_advised() {
     let mut observation = cluster(3);
     let member = member_mut(&mut observation, 2);
-    fail_all_probes(member, ProbeErrorKind::DialTimeout);
-    member.process = None;
+    lose_node(member);
     let assessment = assess(observation);
     assert!(assessment.members[1].health.is_unknown());
     let commands = &assessment.findings[0].remedy.commands;
@@ -147,7 +146,7 @@ fn a_member_that_listens_only_on_loopback_is_unknown() {
 #[test]
 fn a_left_over_container_says_nothing_of_a_healthy_member() {
     let mut observation = cluster(3);
-    let process = member_mut(&mut observation, 2).process.as_mut().unwrap();
+    let process = nodes::process(&mut observation, 2);
     process.state = ProcessState::Exited;
     assert_eq!(findings(observation), []);
 }

@@ -48,10 +48,8 @@ fn a_running_member_with_force_new_cluster_is_not_stopped_for_a_renewal() {
             .flat_map(|it| it.remedy.commands.clone())
             .map(String::from),
     );
-    assert!(
-        commands.contains("openssl") && !commands.contains("systemctl stop"),
-        "{commands}"
-    );
+    assert_contains(&commands, "openssl");
+    assert_lacks(&commands, "systemctl stop");
 }
 
 fn with_expired_ca(distribution: Option<Distribution>) -> Observation {
@@ -282,10 +280,7 @@ fn a_restored_member_with_a_valid_certificate_stops_before_its_peers_are_renewed
     );
     let (_, commands) = procedure(observation);
     let (before_signing, _) = commands.split_once("openssl").unwrap();
-    assert!(
-        before_signing.contains("replace stop etcd-n3"),
-        "{commands}"
-    );
+    assert_contains(&before_signing, "replace stop etcd-n3");
 }
 
 #[test]
@@ -335,10 +330,8 @@ fn the_log_of_a_stopped_member_does_not_override_its_valid_certificates() {
 fn no_service_starts_before_the_recovery_at_new_addresses() {
     let (_, commands) = procedure(nodes::with_moved_members(3, &[1, 2, 3]));
     assert_eq!(commands.matches("systemctl stop").count(), 3, "{commands}");
-    assert!(
-        commands.contains(" recover ") && !commands.contains("start"),
-        "{commands}"
-    );
+    assert_contains(&commands, " recover ");
+    assert_lacks(&commands, "start");
 }
 
 fn on_kubeadm(mut observation: Observation, manifest: &str) -> Observation {
@@ -434,31 +427,19 @@ fn a_renewal_on_kubeadm_first_ends_a_forced_member() {
     for manifest in [ACTIVE_MANIFEST, STOPPED_MANIFEST] {
         let (_, commands) = procedure(on_kubeadm(with_one_expired(FORCED), manifest));
         let (first, rest) = commands.split_once("&&").unwrap();
-        assert!(
-            first.contains("replace stop etcd-n3") && rest.contains("certs renew"),
-            "{commands}"
-        );
+        assert_contains(&first, "replace stop etcd-n3");
+        assert_contains(&rest, "certs renew");
     }
 }
 
 #[test]
 fn no_address_is_changed_while_a_member_responds_as_another_cluster() {
     let mut observation = nodes::with_moved_members(3, &[3]);
-    member_mut(&mut observation, 2)
-        .listed
-        .as_mut()
-        .unwrap()
-        .id
-        .0 += 100;
+    listed_mut(&mut observation, 2).id.0 += 100;
     let (text, commands) = procedure(observation);
-    assert!(
-        text.contains("etcd-n2 responds as another cluster"),
-        "{text}"
-    );
-    assert!(
-        commands.contains("systemctl stop") && !commands.contains("update"),
-        "{commands}"
-    );
+    assert_contains(&text, "etcd-n2 responds as another cluster");
+    assert_contains(&commands, "systemctl stop");
+    assert_lacks(&commands, "update");
 }
 
 #[test]
@@ -469,10 +450,7 @@ fn no_finding_updates_the_address_of_a_running_forced_member() {
     member_mut(&mut observation, 3).member_list =
         Probe::answered(vec![listed(3)], std::time::Duration::ZERO);
     let findings = findings(observation);
-    assert!(
-        findings[0].remedy.text.contains("not-the-member"),
-        "{findings:?}"
-    );
+    assert_contains(&findings[0].remedy.text, "not-the-member");
     let mut commands = findings.iter().flat_map(|it| it.remedy.all_commands());
     assert!(
         !commands.any(|it| it.contains("member update")),

@@ -56,10 +56,8 @@ fn a_paused_member_that_was_forced_is_ended_without_running_again() {
     let mut observation = with_files(FORCED);
     nodes::process(&mut observation, 3).state = ProcessState::Paused;
     let commands = commands(observation);
-    assert!(
-        !commands.contains("unpause") && !commands.contains("restart"),
-        "{commands}"
-    );
+    assert_lacks(&commands, "unpause");
+    assert_lacks(&commands, "restart");
     assert!(
         commands.starts_with("kubectl etcd-replace stop etcd-n3"),
         "{commands}"

@@ -15,6 +15,7 @@ use operator::{Ending, follow};
 use world::{FAULTS, Fault, World};
 
 use crate::rules::assess;
+use crate::testing::assert_contains;
 use crate::testing::procedures::distributions;
 
 const TRIPLES_PER_CLUSTER: usize = 150;
@@ -150,13 +151,7 @@ fn a_step_comes_before_those_that_it_blocks() {
         .setting_places
         .insert("force-new-cluster".to_owned(), vec![place]);
     let plan = assess(observation).plan;
-    assert!(
-        plan.steps[0]
-            .remedy
-            .text
-            .contains("line 7 of \"/etc/etcd.env\""),
-        "{plan:#?}"
-    );
+    assert_contains(&plan.steps[0].remedy.text, "line 7 of \"/etc/etcd.env\"");
 
     let mut observation = World::new(3, &[(2, Stopped)]).observe(None);
     for member in &mut observation.members[..2] {
