@@ -80,7 +80,11 @@ impl Help {
 
         let text = command.get_after_help().unwrap_or_default().to_string();
         // The heading is followed by a comment and a command for each example.
-        let mut examples: Vec<_> = text.lines().take(5).collect();
+        let mut examples: Vec<_> = text
+            .lines()
+            .filter(|line| !line.is_empty())
+            .take(5)
+            .collect();
         if let Some(codes) = text.lines().find(|line| line.starts_with("Exit codes: ")) {
             examples.extend(["", codes]);
         }
