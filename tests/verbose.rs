@@ -57,8 +57,16 @@ fn the_log_has_every_kind_of_event_and_no_secret() {
 
     let container = format!("etcd -H {}", lab.node(1).docker_host());
     let plant = format!("--set-env DB_PASSWORD={SECRET} --recreate --remove-old --stay-up 1 --yes");
-    run("docker-inspect-run", &format!("{container} {plant}"), &[]);
-    run("docker-inspect-run", &format!("{container} --redact"), &[]);
+    run(
+        "docker-inspect-run",
+        &format!("{container} {plant}"),
+        &["engine request ended"],
+    );
+    run(
+        "docker-inspect-run",
+        &format!("{container} --redact"),
+        &["engine request ended"],
+    );
     let inspected = lab.node(1).docker(["inspect", "etcd"]).ok().unwrap();
     assert!(inspected.contains(SECRET));
     lab.wait_healthy(PATIENCE).unwrap();

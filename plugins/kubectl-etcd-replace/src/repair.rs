@@ -12,7 +12,7 @@ use cluster::access::{open, prompt_for_password};
 use cluster::observe::{ObserveOptions, observe};
 use diagnosis::blockers::CLUSTER_API_WARNING;
 use diagnosis::report::{Assessment, Severity, Verdict};
-use diagnosis::rules::{assess, grouped, recheck};
+use diagnosis::rules::{grouped, recheck};
 use engine::interrupt::cancel_on_interrupt;
 use engine::journal::{load_runs, unfinished_runs};
 use engine::output::{self, Format};
@@ -158,7 +158,7 @@ impl Repair {
             let mut observation = Box::pin(observe(access, &ObserveOptions::default())).await?;
             observation.unfinished_runs = unfinished_runs(&observation);
             let election_wait = recheck::election_wait(&observation);
-            let mut assessment = assess(observation);
+            let mut assessment = cluster::assess(observation);
             let is_stuck = assessment.verdict > Verdict::Warning
                 && (assessment
                     .plan

@@ -98,6 +98,13 @@ impl Engine {
         .await
     }
 
+    pub async fn kill_container(&self, container: &str) -> Result<(), EngineError> {
+        self.run("kill", container, |docker| async move {
+            docker.kill_container(container, None).await
+        })
+        .await
+    }
+
     pub async fn rename_container(&self, container: &str, name: &str) -> Result<(), EngineError> {
         let options = RenameContainerOptions { name: name.into() };
         self.run("rename", container, |docker| async move {

@@ -404,7 +404,7 @@ fn canonical_kubernetes_rejoins_through_its_arguments_file() {
 #[test]
 fn kops_empties_the_volume_of_the_member() {
     let steps = [
-        "On i-0bbb0123456789abc:",
+        "On i-0bbb0123456789abc, stop",
         "`state`, `data` and `data-trashcan` off the volume of etcd-n2",
         "member remove a100000000000002",
     ];

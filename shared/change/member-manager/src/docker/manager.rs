@@ -268,9 +268,7 @@ impl MemberManager for DockerNode {
             return Err(Refusal::new(RefusalId::DataMountPoint, sentence, remedy).into());
         }
         if state["Paused"] == true {
-            self.engine
-                .post_json(&format!("/containers/{id}/kill"), &serde_json::json!({}))
-                .await?;
+            self.engine.kill_container(id).await?;
         }
         // The engine ignores the restart policy of a container that was stopped on request.
         self.engine.stop_container(id, /* grace */ None).await?;

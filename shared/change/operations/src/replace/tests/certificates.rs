@@ -36,7 +36,8 @@ fn refusal_sentence(setting: &str, facts: CertificateFacts) -> Option<String> {
     }];
     let mut all = refusals::check(&state, &options()).into_iter();
     let refusal = all.find(|refusal| refusal.id == refusals::RefusalId::CertificateAddress)?;
-    assert!(refusal.remedy.ends_with("leave it stopped. make it anew"));
+    assert!(refusal.remedy.contains("leave it stopped."));
+    assert_eq!(refusal.steps, ["make it anew"]);
     Some(refusal.sentence)
 }
 

@@ -225,8 +225,10 @@ fn expiry_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
             .with_evidence(source, evidence);
         return Some(finding.with_severity(severity));
     }
-    let cause =
-        format!("it expired {days} ago, so new connections fail; expiry leaves the data intact");
+    let cause = format!(
+        "it expired {days} ago, which leaves the data intact; a restart would end the \
+                         open connections"
+    );
     let mut finding = EXPIRED
         .finding(member.subject(), cause)
         .with_evidence(source, evidence);

@@ -240,14 +240,13 @@ fn no_start_is_advised_with_force_new_cluster() {
         if down == 2 {
             isolate(member_mut(&mut observation, 1));
         }
-        let found = findings(observation);
+        let report = crate::rules::assess(observation);
+        let found = report.findings;
         let all: Vec<_> = found.iter().flat_map(|f| &f.remedy.commands).collect();
         assert!(!all.iter().any(|c| c.contains(" start ")), "{all:?}");
-        let text = &found[0].remedy.text;
+        let text = &report.plan.steps[0].remedy.text;
         assert!(
-            text.starts_with(
-                "Remove force-new-cluster from the settings of etcd-n3 (container etcd"
-            ),
+            text.starts_with("Remove force-new-cluster from the settings of"),
             "{text}"
         );
     }
