@@ -38,7 +38,9 @@ const HELP: cli::Help = cli::Help {
     tasks: &[
         (
             "Repair",
-            &["repair", "node", "restart", "remove", "recover", "salvage"],
+            &[
+                "repair", "node", "restart", "stop", "remove", "recover", "salvage",
+            ],
         ),
         (
             "Maintain and practice",

@@ -414,13 +414,20 @@ fn step_after(refusals: &[Refusal], refused: Command) -> (StepKind, Remedy) {
             return (StepKind::Automatic, remedy);
         }
     }
-    let Some(refusal) = refusals.iter().find(|refusal| !refusal.overridden) else {
+    let mut open = Vec::from_iter(refusals.iter().filter(|refusal| !refusal.overridden));
+    // The commands of a choice are refused until the other causes are gone.
+    open.sort_by_key(|refusal| !refusal.choices.is_empty());
+    let Some(refusal) = open.pop() else {
+        let text = "Run this command yourself.";
         return (
             StepKind::Decision,
-            Remedy::new(Need::Attention, [], "Run this command yourself.", [refused]),
+            Remedy::new(Need::Attention, [], text, [refused]),
         );
     };
     let mut remedy = refusal.to_remedy();
+    remedy
+        .before
+        .splice(..0, open.into_iter().map(Refusal::to_remedy));
     // `repair` takes no override, so the step shows the command that does.
     if let Some(flag) = refusal
         .override_flag

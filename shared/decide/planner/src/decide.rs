@@ -32,6 +32,20 @@ pub fn plan(situation: &Situation, proposals: &[Proposal]) -> Advice {
     for proposal in ready.into_iter().chain(waiting) {
         planner.add_proposal(proposal);
     }
+    // Until etcd accepts this tool, the other steps would rest on a partial view of the cluster.
+    if proposals
+        .iter()
+        .any(|it| it.remedy.need == Need::Access && it.urgency == Urgency::Critical)
+    {
+        planner
+            .entries
+            .retain(|it| it.phase <= Phase::Contain || it.shown != Shown::InPlan);
+        let later = planner
+            .entries
+            .iter_mut()
+            .filter(|it| it.phase > Phase::Contain);
+        later.for_each(|entry| entry.shown = Shown::InFinding);
+    }
     assemble(situation, planner.entries)
 }
 
@@ -110,11 +124,8 @@ impl<'p> Planner<'p> {
             }
             (Need::Quorum, _) => self.run(proposal, Phase::Quorum, remedy),
             (Need::Access, _) => self.run(proposal, Phase::Access, remedy),
-            // With a quorum, a replacement of the member may make the correction unnecessary.
-            (Need::Settings, _) if !situation.has_quorum() => {
-                self.run(proposal, Phase::Prepare, remedy)
-            }
-            (Need::DataChoice | Need::Settings, _) => {
+            (Need::Settings, _) => self.run(proposal, Phase::Prepare, remedy),
+            (Need::DataChoice, _) => {
                 let phase = if is_critical {
                     Phase::ChooseData
                 } else {

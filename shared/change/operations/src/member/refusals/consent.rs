@@ -39,7 +39,7 @@ pub(super) fn check_unreplicated_writes(state: &TargetState) -> Option<Refusal> 
             "If it belongs to an unrelated cluster, change nothing, and leave its node out of the access flags. Otherwise choose which data to keep, because clients may have been told that those writes succeeded."
         }
         false => {
-            "Clients may have been told that those writes succeeded. Choose which data to keep."
+            "Choose which data to keep, because clients may have been told that the writes which only this member has succeeded."
         }
     };
     Some(Refusal::new(RefusalId::MoreDataThanHere, sentence, remedy))

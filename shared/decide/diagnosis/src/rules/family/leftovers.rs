@@ -100,6 +100,14 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                     "{} Then run the check again.",
                     member.force_flag_repair()
                 ));
+            // The flag blocks a recovery, and the replacement of a service. Other replacements remove it.
+            let blocks_repair = !view.may_start_members()
+                || (view.is_plain_service(member) && !member.health.is_healthy());
+            let finding = if blocks_repair {
+                finding
+            } else {
+                finding.needing(Need::DataChoice)
+            };
             findings.push(if view.quorum.voters <= 1 {
                 // A sole voter has no other voter left to remove, but it may have removed them already.
                 forced_restart_finding(view, member, &source)

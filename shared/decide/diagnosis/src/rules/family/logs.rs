@@ -118,7 +118,11 @@ fn unhealthy_finding(
     finding.severity = Severity::Degraded;
     finding.rank = rank_as_explanation(view, member, log, log_finding);
     // Both sides log a cluster id mismatch. This member answers with the right id, so its peer is at fault.
-    if log_finding.id == identity::CLUSTER_ID_MISMATCH.id && member.answers_as_listed {
+    // One that only asks for a login has not shown a wrong id either.
+    let may_be_right = member.answers_as_listed
+        || member.login_error().is_some()
+        || member.observed.cannot_serve_login();
+    if log_finding.id == identity::CLUSTER_ID_MISMATCH.id && may_be_right {
         return finding
             .with_title("the member's log reports a peer with another cluster id")
             .with_remedy(

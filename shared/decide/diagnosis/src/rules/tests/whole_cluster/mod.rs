@@ -157,5 +157,12 @@ fn a_step_comes_before_those_that_it_blocks() {
     for member in &mut observation.members[..2] {
         crate::testing::fail_all_probes(member, model::ProbeErrorKind::Auth);
     }
-    assert_eq!(assess(observation).plan.steps[0].findings, ["access-user"]);
+    let steps = assess(observation).plan.steps;
+    assert_eq!(
+        (steps.len(), steps[0].findings[0].as_str()),
+        (1, "access-user")
+    );
+
+    let plan = assess(World::new(3, &[(2, Forced), (2, ForceFlag)]).observe(None)).plan;
+    assert_eq!(plan.steps[0].findings, ["force-new-cluster-left"]);
 }
