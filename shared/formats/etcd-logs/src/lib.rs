@@ -44,6 +44,7 @@ pub use matching::{Pattern, PatternError};
 pub use saved::{BlockFilter, LogFile, MemberLog, SavedLogs, Section};
 pub use scan::{
     Evidence, ExitReporter, Failure, Hit, Identity, LogStats, PanicTrace, RunSummary, Scan,
+    StartError, match_start_error,
 };
 pub use wrapper::{is_etcd_tool, parse_line};
 

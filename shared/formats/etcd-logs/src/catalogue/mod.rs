@@ -27,6 +27,8 @@ pub(crate) const NO_LEADER: &str = "no-leader";
 pub(crate) const CATCHING_UP: &str = "snapshot-catch-up";
 /// The id of the finding for a member that keeps restarting.
 pub const RESTART_LOOP: &str = "restart-loop";
+/// The group of the errors that a supervisor reports when it cannot start etcd.
+pub(crate) const START_GROUP: char = 'M';
 
 /// The data files of the groups, in the order of their letters.
 const GROUPS: &[(&str, &str)] = &[
@@ -51,6 +53,7 @@ const GROUPS: &[(&str, &str)] = &[
         include_str!("k-clients-and-hosts.yaml"),
     ),
     ("l-states", include_str!("l-states.yaml")),
+    ("m-start", include_str!("m-start.yaml")),
 ];
 
 const EVENTS: &str = include_str!("events.yaml");

@@ -250,7 +250,7 @@ impl Signature {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Group {
-    /// `A` to `L`.
+    /// `A` to `M`.
     #[serde(rename = "group")]
     pub letter: char,
     pub title: String,

@@ -11,6 +11,7 @@ mod restarts;
 mod run;
 mod scanner;
 mod signatures;
+mod start_error;
 mod tally;
 mod types;
 mod unknown_errors;
@@ -19,6 +20,7 @@ pub(crate) use crash_site::crash_site;
 pub(crate) use join::JITTER_SECONDS;
 pub(crate) use raft::election_order;
 pub(crate) use scanner::{OtherMember, Scanner};
+pub use start_error::{StartError, match_start_error};
 pub(crate) use types::Line;
 pub use types::{
     Evidence, ExitReporter, Failure, Hit, Identity, LogStats, PanicTrace, RunSummary, Scan,
