@@ -27,6 +27,8 @@ pub(super) fn install(node: &Node) -> Result<()> {
     let service = format!(
         r#"#!/bin/sh
 until [ -e {ENABLED} ]; do sleep 0.3; done
+# A test that makes the kubelet exit asks for a pause between its starts.
+[ ! -e /run/lab/kubelet.slow ] || sleep 5
 . /var/lib/kubelet/kubeadm-flags.env
 GOGC=300 exec {UNPRIVILEGED} {} \
     --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf \

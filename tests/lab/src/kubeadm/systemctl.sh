@@ -1,13 +1,32 @@
 #!/bin/sh
-# A stand-in for systemctl on nodes without systemd. It can only restart a running kubelet.
-case $* in
-"try-restart kubelet") [ ! -e /run/lab/kubelet.off ] || exit 0 ;;
-"restart kubelet") [ ! -e /run/lab/kubelet.off ] || exit 1 ;;
+# A stand-in for systemctl on nodes without systemd. It controls the kubelet and the container runtime.
+[ "$*" != daemon-reload ] || exit 0
+program=${2%.service}
+case $program in
+kubelet) service=/run/lab/kubelet ;;
+containerd | docker) service=/run/lab/engine ;;
 *) exit 1 ;;
 esac
-old=$(cat /run/lab/kubelet.pid)
-kill "$old"
-until new=$(cat /run/lab/kubelet.pid) && [ "$new" != "$old" ] &&
-    readlink "/proc/$new/exe" | grep -q 'kubelet$'; do
-    sleep 0.1
+case $1 in
+try-restart) [ ! -e $service.off ] || exit 0 ;;
+start) [ -e $service.off ] || exit 0 ;;
+restart | stop) ;;
+*) exit 1 ;;
+esac
+
+if [ "$1" = stop ]; then
+    : >$service.off
+    # The service may be just starting.
+    sleep 0.2
+fi
+rm -f $service.slow
+old=$(cat $service.pid)
+kill "$old" 2>/dev/null
+while [ -e "/proc/$old" ]; do sleep 0.1; done
+[ "$1" != stop ] || exit 0
+
+rm -f $service.off
+until new=$(cat $service.pid) && [ "$new" != "$old" ] &&
+    readlink "/proc/$new/exe" | grep -q "${program}d\?\$"; do
+    sleep 0.05
 done

@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Docker containers.
+
+use lab::LabSpec;
+
+use crate::row::{ROW, Row};
+use crate::run::run;
+use crate::site::{Cluster, Site};
+
+const ROWS: &[Row] = &[Row {
+    name: "runtime-down",
+    finding: "runtime-down",
+    inject: "systemctl stop docker",
+    names: &["docker"],
+    ..ROW
+}];
+
+#[test]
+fn three_members() {
+    run("start-d3", ROWS, |name| {
+        let spec = LabSpec::named(name).without_api().with_short_elections();
+        let site = Site::new(Cluster::containers(spec), "");
+        let path = site.faulty().host_path("/etc/lab/systemctl");
+        std::fs::write(path, include_str!("../lab/src/kubeadm/systemctl.sh")).unwrap();
+        site.shell("install -Dt /etc/lab/sbin /etc/lab/systemctl");
+        site.shell("mount --bind /etc/lab/sbin /usr/local/sbin");
+        site
+    });
+}

@@ -1,0 +1,13 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Why etcd does not start, or starts without its data. `ETCD_START_CASES=a,b` selects rows by a
+//! part of their names.
+
+#![allow(clippy::unwrap_used, clippy::print_stdout)]
+
+mod docker;
+mod kubeadm;
+mod row;
+mod run;
+mod site;
+mod systemd;
