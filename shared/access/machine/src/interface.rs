@@ -160,6 +160,10 @@ impl Metadata {
         self.mode & 0o170_000 == 0o100_000
     }
 
+    pub fn is_executable(&self) -> bool {
+        self.is_file() && self.mode & 0o111 != 0
+    }
+
     /// When the file was last written, by the machine's clock.
     pub fn modified(&self) -> Timestamp {
         Timestamp::new(self.modified_seconds, self.modified_nanoseconds).unwrap_or_default()

@@ -18,7 +18,9 @@ impl ClusterView<'_> {
             activity: self.activity(member),
             safety: self.start_safety(member),
             start: self.start_command(member),
-            stop: self.stop_command(member),
+            stop: self
+                .stop_command(member)
+                .filter(|_| !self.is_better_left_enabled(member)),
             settings_repair: self.settings_repair(member),
         });
         let quorum = match self.may_start_members() {
@@ -87,8 +89,9 @@ impl ClusterView<'_> {
     pub fn activity(&self, member: &MemberView<'_>) -> Activity {
         // A kubelet starts the pod again for as long as it has the manifest.
         let process = member.observed.process.as_ref();
-        let has_supervisor =
-            process.is_some_and(|it| it.is_kubelet_managed() && !it.has_stopped_manifest());
+        let has_supervisor = process.is_some_and(|it| it.is_kubelet_managed() && !it.has_stopped_manifest())
+// Docker starts its containers when it starts.
+|| (process.is_some_and(|it| it.kind == ProcessKind::DockerContainer) && member.start_break().is_some_and(|found| found.fault == model::StartFault::RuntimeDown));
         match member.process_state() {
             _ if member.health.is_healthy() => Activity::Serving,
             _ if member.answers_as_listed => Activity::Waiting,
@@ -118,12 +121,23 @@ impl ClusterView<'_> {
         let is_manageable = (process.kind == ProcessKind::DockerContainer
             && !process.is_kubelet_managed())
             || process.has_kubeadm_manifest()
-            || (self.is_plain_service(member) && is_unit_understood)
+            || (self.is_plain_service(member)
+                && (is_unit_understood || member.start_break().is_some()))
             || (distribution.is_some_and(Distribution::joins_automatically)
                 && member.is_seen_on_node());
         let members = vec![member.cli_name()];
         is_manageable
             .then(|| Command::run(Operation::Restart { members }, &self.node_access(member)))
+    }
+
+    /// Whether a stop would only remove the evidence of why the member does not start. Its supervisor may not
+    /// even be able to carry one out.
+    fn is_better_left_enabled(&self, member: &MemberView<'_>) -> bool {
+        member.start_break().is_some()
+            && matches!(
+                self.start_safety(member).doubt(),
+                Some(Doubt::NoQuorum | Doubt::FilesUnread | Doubt::LogNotCompared)
+            )
     }
 
     /// Returns our `stop` command if it would run, or else the supervisor's own.

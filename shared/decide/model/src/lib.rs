@@ -18,6 +18,7 @@ mod probe;
 mod process;
 mod raft;
 pub mod releases;
+mod start_chain;
 mod storage;
 mod tls;
 pub mod url;
@@ -58,6 +59,7 @@ pub use process::{
     ProcessState, Resource,
 };
 pub use raft::{EMPTY_REVISION, REVISION_BUMP, quorum_size};
+pub use start_chain::{Basis, Break, DataHome, Link, OtherData, Setting, StartChain, StartFault};
 pub use storage::{
     DiskEntry, FileAccess, FileSystem, LogContent, Ownership, StorageFacts, StoredRaftState,
     WalIdentity,

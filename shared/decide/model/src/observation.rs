@@ -71,6 +71,9 @@ pub struct AccessReport {
     pub without_process: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_logins: Vec<FailedLogin>,
+    /// The names and addresses of the nodes to which ssh logged in.
+    #[serde(skip)]
+    pub reached_nodes: Vec<String>,
 }
 
 /// A node to which ssh could not log in.
@@ -97,6 +100,7 @@ impl AccessReport {
             notes: Vec::new(),
             without_process: Vec::new(),
             failed_logins: Vec::new(),
+            reached_nodes: Vec::new(),
         }
     }
 

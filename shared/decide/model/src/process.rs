@@ -5,7 +5,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::{EtcdConfig, HostFacts, PodFacts, Probe};
+use super::{EtcdConfig, HostFacts, PodFacts, Probe, StartChain};
 
 /// The state of the container, pod or unit that runs etcd.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -62,6 +62,8 @@ pub struct ProcessSetup {
     pub compose_duplicates: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failing_unit: Option<FailingUnit>,
+    #[serde(skip_serializing_if = "StartChain::is_empty")]
+    pub start_chain: StartChain,
 }
 
 /// RKE2's unit, if it is stopped or keeps failing while its etcd pod runs.

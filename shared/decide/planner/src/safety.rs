@@ -22,6 +22,8 @@ pub enum StartSafety {
 #[serde(rename_all = "kebab-case")]
 pub enum Hazard {
     NoData,
+    /// Its disk is not mounted, or its data is in another directory.
+    Misplaced,
     /// It would tell its former peers that they were removed.
     Forced,
     OtherIdentity,
@@ -71,10 +73,10 @@ impl StartSafety {
 
     /// Whether the member's data endangers the others as soon as it reaches them, with or without a start.
     pub fn must_stay_stopped(&self) -> bool {
-        use Hazard::{Ahead, DataDiffers, Forced, NewLog, NoData, OtherIdentity};
+        use Hazard::{Ahead, DataDiffers, Forced, Misplaced, NewLog, NoData, OtherIdentity};
         matches!(
             self.hazard(),
-            Some(NoData | Forced | OtherIdentity | NewLog | Ahead | DataDiffers)
+            Some(NoData | Misplaced | Forced | OtherIdentity | NewLog | Ahead | DataDiffers)
         )
     }
 }
@@ -92,6 +94,7 @@ impl std::fmt::Display for Hazard {
                 "it has entries that the running members lack, so they may have lost writes"
             }
             Self::DataDiffers => "the members hold different data",
+            Self::Misplaced => "it would use the wrong disk or directory",
             Self::Damaged => "its data is damaged",
             Self::Displaced => "its data was deleted or moved while it was running",
             Self::ForceFlag => "it has force-new-cluster, so it would remove all other members",

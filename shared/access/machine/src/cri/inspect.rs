@@ -59,6 +59,8 @@ async fn inspect_on(channel: &Channel, labels: &[(&str, &str)]) -> Option<Inspec
             .and_then(|response| response.status)
             .map(|status| Termination {
                 exit_code: status.exit_code.into(),
+                // Any other message was written by the container itself.
+                message: Some(status.message).filter(|_| status.reason == "StartError"),
                 reason: Some(status.reason),
                 started_at: time(status.started_at),
                 finished_at: time(status.finished_at),

@@ -82,6 +82,8 @@ pub struct ContainerStatus {
     pub exit_code: i32,
     #[prost(string, tag = "10")]
     pub reason: String,
+    #[prost(string, tag = "11")]
+    pub message: String,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

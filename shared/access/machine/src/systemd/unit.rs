@@ -115,6 +115,21 @@ impl Unit {
             .filter_map(|value| value.strip_prefix("{ path=")?.split(" ; ").next())
     }
 
+    /// The program of the `ExecStartPre=` command that failed at the last start, and its status.
+    pub fn failed_prestart(&self) -> Option<(&str, &str)> {
+        let mut commands = self
+            .programs("ExecStartPre")
+            .zip(self.values("ExecStartPre"));
+        commands.find_map(|(program, text)| {
+            let (_, result) = text.rsplit_once(" ; ignore_errors=no ")?;
+            let status = result
+                .rsplit_once("status=")?
+                .1
+                .trim_end_matches([' ', '}']);
+            (!status.starts_with('0')).then_some((program, status))
+        })
+    }
+
     /// Whether the unit is neither running nor waiting for a restart.
     pub fn is_down(&self) -> bool {
         matches!(self.get("ActiveState"), "inactive" | "failed")

@@ -67,10 +67,10 @@ impl NodeKind for StaticPod {
         if let Some(observed) = observed.filter(|observed| observed.server != api.server) {
             // Two clusters can have the same node names and addresses.
             return Err(ShownError::failed(format!(
-                    "the members were checked through {}, and the kubeconfig leads to {} now",
-                    observed.server, api.server
-                ))
-                .with_hint("someone has changed its current context: name the one that you mean with `--context`"));
+                "the members were checked through {}, and the kubeconfig leads to {} now",
+                observed.server, api.server
+            ))
+            .with_hint("someone has changed its current context: name the one that you mean with `--context`"));
         }
         let opened = open_through_api(request, node, Arc::new(api)).await?;
         Ok(Box::new(opened) as Box<dyn MemberManager>)
@@ -100,7 +100,11 @@ fn open_on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
     let runner = Box::new(MachineRunner::new(description, Arc::clone(&machine)));
     // kubeadm names a member after its node.
     let host_name = member.clone();
-    let observer = Box::new(MachinePodObserver { machine, member });
+    let observer = Box::new(MachinePodObserver {
+        machine,
+        member,
+        has_working_kubelet: Default::default(),
+    });
     let mut opened = StaticPodNode::new(&name, runner, observer, request.aside_dir);
     opened.host_name = host_name;
     opened.moved_manifests = installation.moved_manifests;
@@ -254,8 +258,11 @@ fn not_ready_refusal(node: &str, why: &str, removal: Option<String>) -> Refusal 
     );
     let check = "On the node, check that the kubelet is running: `systemctl status kubelet`";
     refusal.steps.push(check.to_owned());
-    refusal.steps.extend(removal.map(|removal| format!(
-        "If the machine is permanently lost, run these commands and join a new control-plane node:\n     \
-         {removal}\n     kubectl delete node {node}")));
+    refusal.steps.extend(
+        removal.map(|removal| {
+            format!("If the machine is permanently lost, run these commands and join a new control-plane node:\n     \
+         {removal}\n     kubectl delete node {node}")
+        }),
+    );
     refusal
 }

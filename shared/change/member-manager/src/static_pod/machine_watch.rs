@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use cluster::access::{PodLog, file_tail, pod_logs, running_servers};
+use cluster::access::{PodLog, file_tail, kubelet_break, pod_logs, running_servers};
 use docker_client::ListFilter;
 use kubernetes::EtcdPod;
 use machine::{Machine, cri};
@@ -30,6 +30,8 @@ pub struct MachinePodObserver {
     pub machine: Arc<dyn Machine>,
     /// kubeadm names the member, and its pod, after the node.
     pub member: String,
+    /// Set by the first check that finds no fault, because a run restarts the kubelet itself.
+    pub has_working_kubelet: std::cell::Cell<bool>,
 }
 
 impl MachinePodObserver {
@@ -86,18 +88,6 @@ impl MachinePodObserver {
         let listed = engine.list_containers(&filter).await;
         listed.is_ok_and(|containers| !containers.is_empty())
     }
-
-    async fn has_kubelet(&self) -> std::io::Result<bool> {
-        for pid in self.machine.process_ids(&["kubelet", "hyperkube"]).await? {
-            let command = self.machine.process_strings(pid, "cmdline").await;
-            // The command starts with `kubelet` or with `hyperkube kubelet`.
-            if command.iter().take(2).any(|word| word.ends_with("kubelet")) {
-                return Ok(true);
-            }
-        }
-        // A lost connection must not be mistaken for a missing kubelet.
-        self.machine.check_connection().map(|()| false)
-    }
 }
 
 #[async_trait(?Send)]
@@ -134,12 +124,18 @@ impl PodObserver for MachinePodObserver {
         Ok(Some(pod))
     }
 
-    /// Reports a missing kubelet. No API server is needed to run a static pod.
+    /// Reports a fault of the kubelet or its runtime, also while etcd still runs.
+    /// No API server is needed to run a static pod.
     async fn obstacle(&self, _: &ApiServers) -> Option<Obstacle> {
-        (!self.has_kubelet().await.ok()?).then(|| Obstacle {
+        if self.has_working_kubelet.get() {
+            return None;
+        }
+        let broken = kubelet_break(self.machine.as_ref()).await;
+        self.has_working_kubelet.set(broken.is_none());
+        broken.map(|found| Obstacle {
             refusal: RefusalId::NodeNotReady,
-            sentence: format!("no kubelet runs on {}", self.machine.name()),
-            remedy: "start the kubelet first (`systemctl status kubelet`), because it has to start the new etcd pod".to_owned(),
+            sentence: diagnosis::rules::describe_break(&found),
+            remedy: diagnosis::rules::repair_of_break(&found),
         })
     }
 

@@ -84,14 +84,20 @@ impl Recovery {
                 refusals.extend(node_refusal);
                 continue;
             };
-            if let Some(refusal) = node_refusal {
+            let broken = view
+                .start_chain_refusal(observed)
+                .filter(|it| it.id == RefusalId::CannotStart);
+            if broken.is_some() && !self.context.has_begun() {
+                refusals.extend(broken);
+            } else if let Some(refusal) = node_refusal {
                 refusals.push(view.with_repair_precaution(observed, refusal));
             } else if !self.context.has_begun() {
                 // Once this run has stopped a member, etcd's output no longer shows why the member is down.
                 refusals.extend(would_fail(&view, observed));
             }
         }
-        match refusals.is_empty() || self.context.options.overrides(RefusalId::WouldFail) {
+        refusals.retain(|refusal| !self.context.options.overrides(refusal.id));
+        match refusals.is_empty() {
             true => Ok(()),
             false => Err(Failure::Refused(refusals)),
         }
@@ -118,11 +124,13 @@ impl Recovery {
             let is_unsafe = |version: &Version| {
                 version.minor_pair() < (3, 4) || *version == Version::new(3, 5, 0)
             };
-            refusals.extend(view.etcd_version.filter(is_unsafe).map(|version| Refusal::new(
-                RefusalId::CannotRecoverHere,
-                format!("{place} runs etcd {version}, to which members cannot be joined safely"),
-                "follow the manual procedure in `kubectl etcd-health explain quorum-lost`, or change the members to the latest patch release of 3.4 or 3.5 first",
-            )));
+            refusals.extend(view.etcd_version.filter(is_unsafe).map(|version| {
+                Refusal::new(
+                    RefusalId::CannotRecoverHere,
+                    format!("{place} runs etcd {version}, to which members cannot be joined safely"),
+                    "follow the manual procedure in `kubectl etcd-health explain quorum-lost`, or change the members to the latest patch release of 3.4 or 3.5 first",
+                )
+            }));
         }
         // `HeldByAService` means that systemd may manage a container.
         let is_about_systemd = |refusal: &&mut Refusal| refusal.id == RefusalId::HeldByAService;

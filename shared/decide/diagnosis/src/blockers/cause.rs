@@ -30,6 +30,12 @@ struct Cause {
 /// The evidence comes from the last time that etcd ran. Do not call this after changing the member, because
 /// that evidence may then be outdated.
 pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Refusal> {
+    if let Some(refusal) = view
+        .start_chain_refusal(member)
+        .or_else(|| view.data_elsewhere_refusal(member))
+    {
+        return Some(refusal);
+    }
     let is_running = member.process_state() == ProcessState::Running;
     let ignores_log = has_outdated_permission_error(member);
     if let Some(refusal) = refusal_for_first_cause(view, member, is_running, ignores_log, None) {
@@ -77,10 +83,14 @@ fn has_outdated_bind_error(view: &ClusterView<'_>, member: &MemberView<'_>) -> b
 fn check_cause(candidate: &Candidate<'_>) -> Option<Refusal> {
     // Once the old member is removed, a refusal would protect nothing, and its log is outdated.
     let is_already_removed = candidate.is_resumed && candidate.removes.is_none();
-    if is_already_removed {
-        return None;
-    }
     let (view, member) = (&candidate.view, candidate.member()?);
+    // A reboot during the run can lose a mount.
+    let broken = view
+        .start_chain_refusal(member)
+        .filter(|_| !candidate.is_resumed || member.missing_mount().is_some());
+    if is_already_removed || broken.is_some() {
+        return broken;
+    }
     // `candidate.process` is observed only once, so it is outdated after the replacement has begun.
     let is_running = candidate.process == ProcessState::Running && !candidate.is_resumed;
     // A stopped member's log keeps its last error until the next start, so the start command goes first.

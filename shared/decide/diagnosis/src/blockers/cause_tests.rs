@@ -244,7 +244,14 @@ fn connection_errors_count_only_if_they_keep_the_member_from_serving() {
 fn a_process_that_the_runtime_does_not_run_is_refused() {
     let mut container = crashed(&["3.5.16/multiref"]);
     process(&mut container).state = ProcessState::Exited;
-    process(&mut container).error = Some("bind source path does not exist: /pki".to_owned());
+    process(&mut container).setup.start_chain.breaks = vec![
+        model::Break::new(
+            model::StartFault::StartFailed,
+            "the engine",
+            "bind source path does not exist: /pki",
+        )
+        .of_last_attempt(),
+    ];
     assert_refused(&container, "does not exist: /pki");
 
     let mut pod = crashed(&["3.5.16/multiref"]);

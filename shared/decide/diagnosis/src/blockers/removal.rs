@@ -41,6 +41,18 @@ impl<'a> ClusterView<'a> {
         }
     }
 
+    pub(crate) fn has_reached_node(&self, member: &MemberView<'_>) -> bool {
+        let hosts = member
+            .listed()
+            .map(|entry| model::url::hosts(&entry.peer_urls))
+            .unwrap_or_default();
+        self.observation
+            .access
+            .reached_nodes
+            .iter()
+            .any(|name| hosts.contains(name))
+    }
+
     /// The `remove` command for a member, unless that would be refused.
     pub fn remove_command(&self, member: &MemberView<'_>) -> Option<Command> {
         self.try_remove_command(member)?.ok()
@@ -53,6 +65,10 @@ impl<'a> ClusterView<'a> {
     ) -> Option<Result<Command, Box<Refusal>>> {
         let entry = member.listed()?;
         let candidate = Candidate::new(self.clone(), Target::new(Some(entry), None));
+        // A machine that accepts our login is not gone, even if no etcd was found on it.
+        if !member.is_seen_on_node() && self.has_reached_node(member) && !candidate.is_joining() {
+            return None;
+        }
         // If the node was not reached, the command will state with `--destroyed` that it is gone.
         let machine = match member.is_seen_on_node() {
             true => MachineAccess::Reached,

@@ -11,6 +11,14 @@ use crate::view::{ClusterView, MemberView, Target, labels};
 impl ClusterView<'_> {
     /// Refuses unless the member is known to be safe to start.
     pub fn start_refusal(&self, member: &MemberView<'_>) -> Option<Refusal> {
+        // Only another start shows whether the fault of the last attempt is gone.
+        if let Some(refusal) = self
+            .start_chain_refusal(member)
+            .filter(|it| it.id == RefusalId::CannotStart)
+            .or_else(|| self.data_elsewhere_refusal(member))
+        {
+            return Some(refusal);
+        }
         let (name, safety) = (member.label(), self.start_safety(member));
         let sentence = match &safety {
             StartSafety::Safe => return None,

@@ -167,7 +167,10 @@ fn unhealthy_member_on(view: &ClusterView<'_>, node: &Subject) -> Option<Subject
 
 fn absorb(cause: &mut Finding, symptom: Finding) {
     cause.severity = cause.severity.max(symptom.severity);
-    cause.evidence.extend(symptom.evidence);
+    // etcd's log and the refused connections say nothing about a start that never reached its data.
+    if cause.rank != super::family::start::RANK {
+        cause.evidence.extend(symptom.evidence);
+    }
     cause.symptoms.push(symptom.id);
     cause.symptoms.extend(symptom.symptoms);
 }

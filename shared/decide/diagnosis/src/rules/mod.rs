@@ -32,6 +32,7 @@ pub use assess::assess;
 pub(crate) use family::space::{
     is_fragmented, is_near_quota, is_quota_guessed, may_shrink, quota_bytes,
 };
+pub use family::start::{describe_break, repair_of_break};
 pub use grouping::{Group, grouped};
 pub use rule::{Rule, rank};
 
@@ -53,6 +54,7 @@ pub(crate) struct Family {
 /// Every family. If two report the same finding, the wording of the first is kept.
 const FAMILIES: &[Family] = &[
     family::quorum_loss::FAMILY,
+    family::start::FAMILY,
     family::servers::FAMILY,
     family::expiry::FAMILY,
     family::logs::FAMILY,

@@ -90,7 +90,10 @@ pub(super) fn cause<'f>(view: &ClusterView<'_>, findings: &'f [Finding]) -> Opti
 /// Whether the member has one of the `OUTAGE_CAUSES`, and still has its data. An OOM kill does not count if
 /// the member has stayed down, because its files must be checked before it is started.
 fn works_once_fixed(member: &MemberView<'_>, findings: &[Finding]) -> bool {
-    let has_data = !member.has_lost_its_data() && !member.has_no_data();
+    let has_data = findings
+        .iter()
+        .any(|it| it.subject == member.subject() && it.remedy.need == planner::Need::DataAccess)
+        || !member.has_lost_its_data() && !member.has_no_data();
     let has_exited = member.process_state() == ProcessState::Exited;
     let stays_down = |cause: &Finding| cause.id == process::OOM.id && has_exited;
     let mut own_findings = findings.iter().filter(|it| it.subject == member.subject());
@@ -101,7 +104,9 @@ fn works_once_fixed(member: &MemberView<'_>, findings: &[Finding]) -> bool {
 /// rank if the fault does not explain why a member fails, as with an expired client certificate on a member
 /// that answers.
 pub(super) fn is_outage_cause(finding: &Finding) -> bool {
-    (OUTAGE_CAUSES.contains(&finding.id.as_str()) || is_limit(finding))
+    (OUTAGE_CAUSES.contains(&finding.id.as_str())
+        || is_limit(finding)
+        || finding.rank == super::family::start::RANK)
         && finding.rank >= rank::CAUSE
 }
 

@@ -57,6 +57,10 @@ fn proposals_of(view: &ClusterView<'_>, position: usize, finding: &mut Finding) 
         }
         return vec![proposal];
     };
+    // What its data needs shows only once it can start on the right directory.
+    if finding.rank == super::family::start::RANK {
+        return vec![proposal];
+    }
     let has_operation = finding.remedy.has_operation();
     if let StartSafety::Unsafe { hazard, evidence } = view.start_safety(member)
         && member.listed().is_some()

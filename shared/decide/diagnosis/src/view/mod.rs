@@ -18,6 +18,7 @@ mod missing;
 mod quorum;
 mod restored;
 pub(crate) mod revisions;
+mod start_chain;
 mod start_safety;
 mod started_over;
 

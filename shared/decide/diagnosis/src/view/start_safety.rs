@@ -22,6 +22,19 @@ type Found = Option<(Hazard, String)>;
 
 impl ClusterView<'_> {
     pub fn start_safety(&self, member: &MemberView<'_>) -> StartSafety {
+        let unmounted = member.missing_mount().map(|found| found.message.clone());
+        let misplaced = unmounted.or_else(|| {
+            Some(format!(
+                "{:?} holds its earlier data",
+                self.data_elsewhere(member)?.path
+            ))
+        });
+        if let Some(evidence) = misplaced.filter(|_| self.is_failing(member)) {
+            return StartSafety::Unsafe {
+                hazard: Hazard::Misplaced,
+                evidence,
+            };
+        }
         let is_intact = matches!(&self.comparison, FileComparison::Intact(all)
             if all.iter().any(|it| it.has_any_peer_url(&member.target().peer_urls)));
         // The comparison has read more than any other check of the data, and a log can be outdated.

@@ -140,6 +140,7 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
         ),
         &["chmod", "chown", "du", "head", "sort"],
     ),
+    (Test("etcd_start/kubeadm.rs", "three_nodes"), &["mount"]),
     (
         Source("rancher/rke: cluster/reconcile.go, hosts/hosts.go and cmd/cert.go"),
         &["rke cert rotate", "rke up"],

@@ -141,6 +141,8 @@ impl Opener {
         let settings = Arc::clone(&self.settings);
         let tls = client_tls(&visits, &self.given_tls)?;
         let failed_logins = failed_logins(&visits, &settings);
+        let reached = visits.iter().filter(|visit| visit.survey.is_some());
+        let reached_nodes = reached.flat_map(|visit| visit.node.names.clone()).collect();
         let (mut seeds, mut manifest_folders, mut process_results) =
             (Vec::new(), Vec::new(), Vec::new());
         let (mut reached_hosts, mut distribution) = (Vec::new(), None);
@@ -184,6 +186,7 @@ impl Opener {
         access.processes = receiver_with(process_results);
         access.kubernetes = known.kubernetes;
         access.report.failed_logins = failed_logins;
+        access.report.reached_nodes = reached_nodes;
         access.manifest_folders = manifest_folders;
         access.report.distribution = distribution;
         Ok(access)

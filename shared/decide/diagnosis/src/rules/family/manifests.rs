@@ -28,7 +28,7 @@ const EXTRA_MANIFEST: Rule = Rule {
     remedy: "Move the copy out of that directory. Renaming it is not enough.",
     reference: "https://github.com/kubernetes/kubeadm/issues/2823",
 };
-const INVALID_MANIFEST: Rule = Rule {
+pub(super) const INVALID_MANIFEST: Rule = Rule {
     id: "manifest-unreadable",
     title: "the etcd manifest is not a valid pod",
     severity: Severity::Degraded,

@@ -32,5 +32,7 @@ pub mod safeguards;
 pub mod servers;
 pub mod slowness;
 pub mod space;
+pub mod start;
+mod start_rules;
 pub mod storage;
 pub mod versions;

@@ -28,7 +28,7 @@ const RECENT_SECONDS: i64 = 900;
 /// A single failed probe is harmless, because the kubelet only acts after several.
 const MIN_FAILED_PROBES: i64 = 3;
 
-const REJECTED: Rule = Rule {
+pub(super) const REJECTED: Rule = Rule {
     id: "pod-rejected",
     title: "the kubelet rejected the etcd pod",
     severity: Severity::Degraded,
@@ -40,7 +40,7 @@ const REJECTED: Rule = Rule {
     remedy: "Fix the reported cause, then restart the kubelet.",
     reference: "https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/",
 };
-const IMAGE_PULL_FAILED: Rule = Rule {
+pub(super) const IMAGE_PULL_FAILED: Rule = Rule {
     id: "pod-image",
     title: "the etcd image cannot be pulled",
     severity: Severity::Degraded,
@@ -52,7 +52,7 @@ const IMAGE_PULL_FAILED: Rule = Rule {
     remedy: "Load the image on the node, or fix the registry or the image name.",
     reference: "https://kubernetes.io/docs/concepts/containers/images/",
 };
-const CANNOT_START: Rule = Rule {
+pub(super) const CANNOT_START: Rule = Rule {
     id: "pod-cannot-start",
     title: "the kubelet cannot start the etcd pod",
     severity: Severity::Degraded,
@@ -62,7 +62,7 @@ const CANNOT_START: Rule = Rule {
     authority: "Kubernetes (kubelet)",
     meaning: "A host path is missing, or the container runtime is not working.",
     need: Need::NodeRepair,
-    remedy: "Fix the cause in the event. The kubelet retries automatically.",
+    remedy: "Create or correct what the error names, and the kubelet then retries.",
     reference: "https://kubernetes.io/docs/tasks/debug/debug-application/debug-pods/",
 };
 const PROBES_FAIL: Rule = Rule {

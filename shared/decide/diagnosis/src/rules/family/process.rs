@@ -209,18 +209,11 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 }
 
 impl ClusterView<'_> {
-    /// The finding that says why the runtime could not start the member's process, or has killed it.
+    /// The finding that says why the runtime has killed the member's process.
     pub(crate) fn runtime_failure(&self, member: &MemberView<'_>) -> Option<Finding> {
         let process = member.observed.process.as_ref()?;
-        // Pods are left to `Self::pod_failure`. For a service, `error` holds its `start_hazard` instead.
-        // That is a reason not to start it, and does not mean that a start failed.
-        let start_failed = process.kind == ProcessKind::DockerContainer
-            && process.error.as_deref().is_some_and(|e| !e.is_empty());
+
         match process.state {
-            ProcessState::Exited | ProcessState::Created if start_failed => {
-                let finding = state_finding(self, member, process)?;
-                Some(finding.with_remedy("Fix the cause of that error."))
-            }
             // With damaged data, an OOM kill may be only a symptom, so it is not returned.
             ProcessState::Exited | ProcessState::Restarting if !member.has_lost_its_data() => {
                 out_of_memory(self, member, process)
@@ -331,6 +324,13 @@ fn state_finding(
     let mut finding = rule
         .finding(member.subject(), cause)
         .with_evidence(evidence_source(process), state_text(process));
+    if process.state == ProcessState::Restarting && process.restart_count == Some(0) {
+        finding = finding.with_title(EXITED.title);
+        "it has exited, and no further start was seen".clone_into(&mut finding.cause);
+    }
+    if process.state == ProcessState::Created && process.kind == ProcessKind::Pod {
+        finding = finding.with_title("the kubelet has not started etcd");
+    }
     if let Some((title, cause)) = kill(process) {
         finding = finding.with_title(title);
         finding.cause = cause.to_owned();

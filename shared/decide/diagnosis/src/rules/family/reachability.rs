@@ -345,23 +345,18 @@ fn advise_on_missing_pod(
     finding: Finding,
 ) -> Finding {
     let is_kubeadm = view.observation.distribution() == Some(Distribution::Kubeadm);
+    if !is_kubeadm && !member.is_seen_on_node() && view.has_reached_node(member) {
+        return finding
+            .with_remedy(
+                "Restore etcd's unit or container on its node, where none was found, without \
+                          starting it. Then run the check again.",
+            )
+            .with_command(view.commands().health_command());
+    }
     if !is_kubeadm || view.observation.access.via != Via::Ssh || member.is_seen_on_node() {
         return finding;
     }
-    let mut manifests = view
-        .observation
-        .manifest_folders
-        .iter()
-        .flat_map(|folder| &folder.files)
-        .flat_map(|file| &file.config);
-    if manifests.any(|config| config.get("name") == Some(member.label())) {
-        let journal = view
-            .commands()
-            .on_member(member.observed, "journalctl --unit kubelet --lines 100");
-        return finding
-            .with_remedy("Read in the kubelet's log why it does not run the etcd manifest.")
-            .with_command(Command::read(journal));
-    }
+
     finding
         .with_remedy(format!(
             "No etcd pod was seen on its node. {}",

@@ -5,12 +5,13 @@
 use etcd_api::config::certificate_paths;
 use jiff::Timestamp;
 use model::{
-    ConfiguredLimit, EtcdConfig, ProcessKind, ProcessObservation, ProcessSetup, ProcessState,
-    Resource,
+    ConfiguredLimit, DataHome, EtcdConfig, ProcessKind, ProcessObservation, ProcessSetup,
+    ProcessState, Resource, Setting, StartChain, StartFault,
 };
 use serde_json::Value;
 
 use crate::access::nodes::mounts::{host_path, mounts};
+use crate::access::source::machine::recognize;
 
 const BITNAMI_SCRIPT: &str = "/opt/bitnami/scripts/etcd/run.sh";
 
@@ -136,6 +137,39 @@ fn working_directory(inspect: &Value) -> &str {
     inspect["Config"]["WorkingDir"].as_str().unwrap_or_default()
 }
 
+/// Returns what the engine shows without access to its node.
+fn start_chain(inspect: &Value) -> StartChain {
+    let command = Setting::new(
+        "command",
+        inspect["Path"].as_str().unwrap_or_default(),
+        None,
+    );
+    let error = inspect["State"]["Error"]
+        .as_str()
+        .filter(|error| !error.is_empty() && inspect["State"]["Running"] != true);
+    let broken =
+        error.map(
+            |error| match recognize("the engine", error, StartFault::StartFailed).0 {
+                found if found.fault == StartFault::ProgramMissing => {
+                    found.at(command.clone()).of_last_attempt()
+                }
+                found => model::Break::new(StartFault::StartFailed, &found.source, found.message)
+                    .of_last_attempt(),
+            },
+        );
+    let data_home = config_from_inspect(inspect)
+        .get("data-dir")
+        .map_or(DataHome::Unknown, |path| {
+            host_path(&mounts(inspect), path).map_or(DataHome::Container, DataHome::Node)
+        });
+    StartChain {
+        breaks: Vec::from_iter(broken),
+        settings: vec![command],
+        data_home,
+        other_data: Vec::new(),
+    }
+}
+
 fn limits(inspect: &Value) -> Vec<ConfiguredLimit> {
     let number = |key: &str| inspect["HostConfig"][key].as_f64().filter(|it| *it > 0.0);
     let mut found = Vec::new();
@@ -234,6 +268,7 @@ pub fn process_from_inspect(inspect: &Value, seen_on: &str) -> ProcessObservatio
         config: config_from_inspect(inspect),
         setup: ProcessSetup {
             limits: limits(inspect),
+            start_chain: start_chain(inspect),
             compose_project: text(&inspect["Config"]["Labels"]["com.docker.compose.project"]),
             ..ProcessSetup::default()
         },

@@ -135,7 +135,9 @@ async fn with_systemd_unit(
     let configs = Vec::from_iter(services.iter().map(|(_, service)| &service.config));
     let Some(index) = first_in_main_cluster(&configs) else {
         // The state and the log of a unit are useful even if it cannot be interpreted.
-        let mut installation = installation?;
+        let Some(mut installation) = installation else {
+            return Box::pin(from_broken_unit(machine, &units, &unparsed_units)).await;
+        };
         let standard_unit = ["etcd.service", "etcd-member.service"]
             .into_iter()
             .find(|name| unparsed_units.contains(name));
@@ -158,6 +160,40 @@ async fn with_systemd_unit(
     })
 }
 
+/// Identifies the member of a unit that does not run and cannot be loaded, so that its fault can be reported.
+async fn from_broken_unit(
+    machine: &dyn Machine,
+    units: &[Unit],
+    unparsed: &[&str],
+) -> Option<Installation> {
+    let runs_etcd = |unit: &Unit| {
+        unit.name() == "etcd.service"
+            || unit
+                .programs("ExecStart")
+                .any(|path| path.ends_with("/etcd"))
+    };
+    let unit = units.iter().find(|unit| {
+        unparsed.contains(&unit.name()) && unit.get("ActiveState") != "active" && runs_etcd(unit)
+    })?;
+    let mut environment = Vec::from_iter(unit.get("Environment").split(' ').map(str::to_owned));
+    for (path, _) in unit.environment_files() {
+        environment.extend(systemd::parse_environment_file(
+            &machine.read_text(path).await.unwrap_or_default(),
+        ));
+    }
+    let config =
+        super::start::remaining_settings(machine, unit.get("ExecStart"), &environment).await?;
+    Some(Installation {
+        moved_manifests: Vec::new(),
+        unit_files: Vec::new(),
+        distribution: None,
+        unit: Some(unit.name().to_owned()),
+        file: unit.get("FragmentPath").to_owned(),
+        certificates: find_client_files(machine, NO_ROOT, &environment, &config).await,
+        config,
+    })
+}
+
 /// Reads kubeadm's manifest, or the copy that a replacement keeps while the member is stopped.
 async fn detect_kubeadm(machine: &dyn Machine) -> Option<Installation> {
     let files = [
@@ -166,10 +202,21 @@ async fn detect_kubeadm(machine: &dyn Machine) -> Option<Installation> {
         model::STOPPED_MANIFEST,
     ];
     let texts = join_all(files.map(|file| machine.read_text(file))).await;
-    files
+    let parsed = files.iter().zip(&texts).find_map(|(file, text)| {
+        Some(kubeadm_installation(
+            file,
+            etcd_config(text.as_ref().ok()?)?,
+        ))
+    });
+    if parsed.is_some() {
+        return parsed;
+    }
+    let (file, text) = files
         .into_iter()
         .zip(texts)
-        .find_map(|(file, text)| Some(kubeadm_installation(file, etcd_config(&text.ok()?)?)))
+        .find_map(|(file, text)| Some((file, text.ok()?)))?;
+    let config = Box::pin(super::start::remaining_settings(machine, &text, &[])).await?;
+    Some(kubeadm_installation(file, config))
 }
 
 pub(super) fn kubeadm_installation(file: &str, config: EtcdConfig) -> Installation {

@@ -13,6 +13,7 @@ mod open_database;
 mod process;
 mod process_state;
 mod raft_state;
+mod start;
 mod storage;
 mod survey;
 #[cfg(test)]
@@ -22,5 +23,7 @@ mod tests;
 pub use distributions::{InstallationSearch, find_installation, read_ahead};
 pub use process::{RunningServer, running_servers};
 pub use raft_state::{leader_has_entry, log_has_entry};
+pub use start::kubelet_break;
+pub(crate) use start::recognize;
 pub use storage::{attach_open_storage, attach_storage, read_storage};
 pub use survey::{Survey, survey};

@@ -24,7 +24,7 @@ use super::process::{RunningServer, running_servers};
 use crate::access::nodes::Installation;
 use crate::access::source::docker::container::{may_be_etcd, process_from_inspect};
 
-const DOCKER_CONTAINERS: &str = "/var/lib/docker/containers";
+pub(super) const DOCKER_CONTAINERS: &str = "/var/lib/docker/containers";
 
 /// Observes the running or stopped processes of this installation, without those of other clusters.
 /// Uses the first source that shows etcd: Docker's files, a static pod's logs, the process list
@@ -105,9 +105,14 @@ pub async fn processes(
         }
         return vec![service];
     }
-    // A static pod without a log leaves nothing to observe, because it does not write to the journal.
+    // A static pod does not write to the journal.
     if is_static_pod {
-        return Vec::new();
+        return vec![ProcessObservation {
+            kind: ProcessKind::Pod,
+            state: ProcessState::Created,
+            state_text: "Not running, and no start has left a log".to_owned(),
+            ..new_process(machine, "etcd", &installation.config, None)
+        }];
     }
     Vec::from_iter(observe_from_journal(machine, installation).await)
 }
@@ -341,26 +346,14 @@ fn new_process(
     log: Option<LogTail>,
 ) -> ProcessObservation {
     ProcessObservation {
-        kind: ProcessKind::LocalProcess,
-        name: name.to_owned(),
-        id: None,
         seen_on: machine.name().to_owned(),
-        node: None,
-        image: None,
-        state: ProcessState::Unknown,
-        state_text: String::new(),
-        exit_code: None,
-        oom_killed: false,
-        restart_count: None,
-        started_at: None,
-        finished_at: None,
-        error: None,
-        restart_policy: None,
         config: config.clone(),
         log: log_probe(log),
-        pod: None,
-        setup: model::ProcessSetup::default(),
-        host: None,
+        ..ProcessObservation::new(
+            ProcessKind::LocalProcess,
+            name.to_owned(),
+            ProcessState::Unknown,
+        )
     }
 }
 

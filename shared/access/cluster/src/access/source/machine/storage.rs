@@ -34,15 +34,15 @@ const SANDBOX_SETTINGS: [&str; 5] = [
 
 /// The user and the mounts with which the etcd process runs.
 #[derive(Default)]
-struct ProcessContext {
+pub(super) struct ProcessContext {
     /// The user whose file access is to be checked. `None` skips that check.
     user: Option<String>,
     /// The mounts, in Docker's format. `None` if the process uses the node's paths.
-    mounts: Option<Vec<Value>>,
+    pub mounts: Option<Vec<Value>>,
 }
 
 impl ProcessContext {
-    async fn read(
+    pub async fn read(
         machine: &Arc<dyn Machine>,
         installation: Option<&Installation>,
         process: &ProcessObservation,
@@ -58,7 +58,7 @@ impl ProcessContext {
     }
 
     /// Converts a path as etcd sees it to the node's path. Returns `None` if it is relative or not mounted.
-    fn host_path(&self, path: &str) -> Option<String> {
+    pub fn host_path(&self, path: &str) -> Option<String> {
         let path = match &self.mounts {
             Some(mounts) => host_path(&mounts.iter().collect::<Vec<_>>(), path)?,
             None => path.trim_end_matches('/').to_owned(),
@@ -316,8 +316,25 @@ async fn container_context(
     machine: &Arc<dyn Machine>,
     process: &ProcessObservation,
 ) -> Option<ProcessContext> {
-    let engine = machine.docker_engine().await?;
-    let container = engine.inspect_container(process.id.as_ref()?).await.ok()?;
+    let id = process.id.as_ref()?;
+    let inspected = async {
+        machine
+            .docker_engine()
+            .await?
+            .inspect_container(id)
+            .await
+            .ok()
+    };
+    let container = match inspected.await {
+        Some(container) => container,
+        None => {
+            let path = format!(
+                "{}/{id}/config.v2.json",
+                super::process_state::DOCKER_CONTAINERS
+            );
+            serde_json::from_str(&machine.as_ref().read_text(&path).await.ok()?).ok()?
+        }
+    };
     // A user name only has a meaning inside the image, and so does a user id under `userns-remap`. Remapping
     // shows in the engine's paths, which contain a directory `UID.GID` such as `100000.100000`.
     let engine_file = container["HostnamePath"].as_str().unwrap_or_default();
@@ -343,11 +360,24 @@ async fn pod_context(machine: &dyn Machine, installation: &Installation) -> Opti
     let spec = pod_from_yaml(&machine.read_text(&installation.file).await.ok()?)?.spec?;
     let mut containers = spec.containers.iter();
     let container = containers.find(|container| container.name == "etcd")?;
-    let mounts = container.volume_mounts.iter().flatten().filter_map(|mount| {
-        let volume = spec.volumes.iter().flatten().find(|volume| volume.name == mount.name)?;
-        let source = volume.host_path.as_ref().filter(|_| mount.sub_path.is_none())?;
-        Some(json!({ "Source": source.path.trim_end_matches('/'), "Destination": mount.mount_path }))
-    });
+    let mounts = container
+        .volume_mounts
+        .iter()
+        .flatten()
+        .filter_map(|mount| {
+            let volume = spec
+                .volumes
+                .iter()
+                .flatten()
+                .find(|volume| volume.name == mount.name)?;
+            let source = volume.host_path.as_ref()?;
+            let source = format!(
+                "{}/{}",
+                source.path.trim_end_matches('/'),
+                mount.sub_path.as_deref().unwrap_or_default()
+            );
+            Some(json!({ "Source": source.trim_end_matches('/'), "Destination": mount.mount_path }))
+        });
     let security = container.security_context.as_ref();
     let container_user = security.and_then(|context| context.run_as_user);
     let user = container_user.or_else(|| spec.security_context.as_ref()?.run_as_user);

@@ -10,7 +10,7 @@ use base::error::ShownError;
 use etcd_api::Endpoint;
 use etcd_api::config::{endpoints_or_loopback, in_target_cluster, may_share_cluster};
 use machine::Machine;
-use model::{HostFacts, ManifestFolder, ProcessKind, ProcessObservation};
+use model::{HostFacts, ManifestFolder, ProcessKind, ProcessObservation, ProcessState};
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -61,12 +61,33 @@ pub async fn survey(
         }
     }
     let reads = survey.processes.iter_mut().map(async |process| {
-        if storage::may_have_fault(process) {
-            has_failing_member.send_replace(true);
-            storage::attach_storage(machine, installation, process, call_timeout).await;
+        let seen = process.clone();
+        let chain = Box::pin(super::start::follow(
+            machine,
+            installation,
+            &seen,
+            call_timeout,
+        ));
+        let files = async {
+            if storage::may_have_fault(process) {
+                has_failing_member.send_replace(true);
+                storage::attach_storage(machine, installation, process, call_timeout).await;
+            }
+        };
+        let lock = timeout(call_timeout, storage::locking_run(machine, &seen));
+        let (chain, (), lock) = tokio::join!(chain, files, lock);
+        let is_not_retried = chain
+            .breaks
+            .iter()
+            .any(|found| found.fault != model::StartFault::DataNotMounted);
+        if is_not_retried
+            && process.kind == ProcessKind::Pod
+            && process.state == ProcessState::Restarting
+        {
+            (process.state, process.state_text) = (ProcessState::Exited, "Not running".to_owned());
         }
-        let read = storage::locking_run(machine, process);
-        if let Ok(Some(run)) = timeout(call_timeout, read).await {
+        process.setup.start_chain = chain;
+        if let Ok(Some(run)) = lock {
             let host = process.host.get_or_insert_default();
             match base::stamp::of_recovery(&run) {
                 Some(_) => host.recovery_run = Some(run),

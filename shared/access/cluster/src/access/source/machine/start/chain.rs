@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Asks the member's manager about its links, and adds what the node shows about the data.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use machine::Machine;
+use model::{DataHome, ProcessKind, ProcessObservation, ProcessState, StartChain};
+use tokio::time::timeout;
+
+use super::super::storage::ProcessContext;
+use super::{kubelet, mounts, other_data, service, static_pod};
+use crate::access::nodes::Installation;
+
+/// A member that runs has passed the links before its mounts, so they are not examined.
+pub async fn follow(
+    machine: &Arc<dyn Machine>,
+    installation: Option<&Installation>,
+    process: &ProcessObservation,
+    limit: Duration,
+) -> StartChain {
+    let (node, mut chain) = (machine.as_ref(), process.setup.start_chain.clone());
+    let is_down = !matches!(process.state, ProcessState::Running | ProcessState::Paused);
+    let manager = async {
+        match installation {
+            Some(installation) if process.is_kubelet_managed() => {
+                static_pod::examine(node, installation, is_down).await
+            }
+            _ if process.kind == ProcessKind::DockerContainer && is_down => Some((
+                kubelet::stopped_runtime(node, &["dockerd", "podman"], "docker").await,
+                Vec::new(),
+            )),
+            Some(installation) if process.kind == ProcessKind::LocalProcess => {
+                service::examine(node, installation.unit.as_ref()?, process).await
+            }
+            _ => None,
+        }
+    };
+    let data = async {
+        let context = ProcessContext::read(machine, installation, process).await?;
+        let on_node = |flag| context.host_path(process.config.get(flag)?);
+        process.config.get("data-dir")?;
+        let (data_dir, wal_dir) = (on_node("data-dir"), on_node("wal-dir"));
+        let directories = Vec::from_iter(data_dir.iter().chain(&wal_dir).map(String::as_str));
+        let search = other_data::find(node, installation, process, &context);
+        let (unmounted, others) =
+            tokio::join!(mounts::inactive(node, &directories), timeout(limit, search));
+        let home = match data_dir {
+            Some(path) => DataHome::Node(path),
+            None if context.mounts.is_some() => DataHome::Container,
+            None => DataHome::Unknown,
+        };
+        Some((home, unmounted, others.unwrap_or_default()))
+    };
+    // A runtime that hangs takes one timeout of its own to detect.
+    let (manager, data) = tokio::join!(timeout(limit * 2, manager), timeout(limit * 2, data));
+    if let Ok(Some((broken, settings))) = manager {
+        chain.breaks.extend(broken);
+        chain.settings.extend(settings);
+    }
+    if let Ok(Some((home, unmounted, others))) = data {
+        chain.breaks.extend(unmounted);
+        (chain.data_home, chain.other_data) = (home, others);
+    }
+    chain.breaks.sort_by_key(|found| found.link);
+    chain
+}

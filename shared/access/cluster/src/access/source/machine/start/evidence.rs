@@ -1,0 +1,140 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads a supervisor's messages, and finds the line of a file that has a value.
+
+use futures_util::future::join_all;
+use machine::Machine;
+use model::{Break, Place, Setting, StartFault};
+
+/// The fault of a manager, and the settings that its peers may want to compare.
+pub(super) type Examined = Option<(Option<Break>, Vec<Setting>)>;
+
+/// Turns a supervisor's error into the fault of its log signature, or else into `otherwise`. Also returns the
+/// value that the error names.
+pub fn recognize(source: &str, line: &str, otherwise: StartFault) -> (Break, Option<String>) {
+    const MAX_CHARACTERS: usize = 600;
+    let known = etcd_logs::match_start_error(line)
+        .and_then(|error| Some((serde_json::from_value(error.id.into()).ok()?, error.value)));
+    let (fault, value) = known.unwrap_or((otherwise, None));
+    // klog's header ends with the source position, and its values are quoted several times.
+    let text = line
+        .split_once(".go:")
+        .and_then(|(_, rest)| rest.split_once("] "))
+        .map_or(line, |(_, text)| text);
+    let message: String = etcd_logs::sanitize(text)
+        .chars()
+        .filter(|c| *c != '\\')
+        .take(MAX_CHARACTERS)
+        .collect();
+    (Break::new(fault, source, message), value)
+}
+
+pub(super) async fn script_lines(
+    machine: &dyn Machine,
+    script: &str,
+    arguments: &[&str],
+) -> Vec<String> {
+    let output = machine
+        .run(&[&["sh", "-c", script, "sh"], arguments].concat())
+        .await;
+    String::from_utf8_lossy(&output.unwrap_or_default().stdout)
+        .lines()
+        .map(str::to_owned)
+        .collect()
+}
+
+/// Returns the last matching lines of a unit's journal or, without one, of `file`. They are selected on the node,
+/// because a kubelet without an API server logs many lines a second.
+pub(super) async fn log_lines(
+    machine: &dyn Machine,
+    unit: &str,
+    file: &str,
+    pattern: &str,
+) -> Vec<String> {
+    const SCRIPT: &str = r#"{ journalctl -qb -o cat -n 5000 -u "$1" | grep -a . || tail -n 5000 "$2"; } | grep -aE "$3" | tail -n 20"#;
+    script_lines(machine, SCRIPT, &[unit, file, pattern]).await
+}
+
+/// The files of a definition, in the order in which they apply.
+pub(super) struct Files(pub Vec<(String, String)>);
+
+impl Files {
+    pub async fn read(machine: &dyn Machine, paths: &[&str]) -> Self {
+        let texts = join_all(paths.iter().map(|path| machine.read_text(path))).await;
+        Self(
+            paths
+                .iter()
+                .zip(texts)
+                .filter_map(|(path, text)| Some(((*path).to_owned(), text.ok()?)))
+                .collect(),
+        )
+    }
+
+    /// Returns the last line that is no comment and satisfies `is_wanted`.
+    pub fn find(&self, is_wanted: impl Fn(&str) -> bool) -> Option<(Place, &str)> {
+        let lines = self.0.iter().flat_map(|(path, text)| {
+            (1..)
+                .zip(text.lines())
+                .map(move |(line, text)| (path, line, text.trim()))
+        });
+        let (path, line, text) = lines
+            .filter(|(.., text)| !text.starts_with(['#', ';']) && is_wanted(text))
+            .last()?;
+        Some((
+            Place {
+                path: path.clone(),
+                line,
+            },
+            text,
+        ))
+    }
+
+    /// Locates a setting by a line that has `key`, and `value` as a whole word.
+    pub fn setting(&self, name: &str, key: &str, value: &str) -> Setting {
+        let is_part = |c: char| c.is_alphanumeric() || "-_./".contains(c);
+        let has_value = |line: &str| {
+            line.match_indices(value).any(|(start, _)| {
+                !line[start + value.len()..]
+                    .trim_start_matches('/')
+                    .starts_with(is_part)
+            })
+        };
+        Setting::new(
+            name,
+            value,
+            self.find(|line| line.contains(key) && has_value(line))
+                .map(|(place, _)| place),
+        )
+    }
+}
+
+/// Returns the line that a YAML parser's error names.
+pub(super) fn error_place(path: &str, error: &str) -> Option<Place> {
+    let digits = error
+        .split_once("line ")?
+        .1
+        .split(|c: char| !c.is_ascii_digit())
+        .next()?;
+    Some(Place {
+        path: path.to_owned(),
+        line: digits.parse().ok()?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_value_is_not_found_in_a_comment_or_a_longer_value() {
+        let text =
+            "path: \"/var/lib/etcd/\"\r\npath: /var/lib/etcd-new\r\n# path: /var/lib/etcd\r\n";
+        let files = super::Files(vec![("/f".to_owned(), text.to_owned())]);
+        assert_eq!(
+            files
+                .setting("hostPath", "path", "/var/lib/etcd")
+                .place
+                .unwrap()
+                .line,
+            1
+        );
+    }
+}

@@ -1,0 +1,176 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Finds why a kubelet does not run etcd's static pod.
+
+use kubernetes::pod_from_yaml;
+use machine::{Machine, cri};
+use model::{Break, Distribution, Setting, StartFault};
+
+use super::super::{logs, manifest_folder};
+use super::evidence::{Examined, Files, error_place, log_lines, recognize};
+use super::kubelet::{LOG_FILE, SOURCE, STARTED, kubelet_break};
+use crate::access::nodes::Installation;
+
+/// The kubelet's errors about the control plane's etcd pod.
+const POD_ERRORS: &str = r#"(Error syncing pod|[Aa]dmit|[Aa]dmission|Predicate failed).*(kube-system/etcd-|"etcd-[^ ]*_kube-system)|MountVolume.*failed.* pod \\?"etcd-|(process|read) manifest file.*/etcd\.yaml"#;
+
+pub(super) async fn examine(
+    machine: &dyn Machine,
+    installation: &Installation,
+    is_down: bool,
+) -> Examined {
+    let path = installation.file.as_str();
+    if let Some(root) = path
+        .strip_suffix("/server/db/etcd/config")
+        .filter(|_| is_down)
+    {
+        let (manifest, log) = (
+            format!("{root}/agent/pod-manifests/etcd.yaml"),
+            format!("{root}/agent/logs/kubelet.log"),
+        );
+        // RKE2 generates the manifest, so it has no line to correct.
+        return Some((
+            pod_error(machine, &manifest, &log)
+                .await
+                .map(|(found, _)| found),
+            Vec::new(),
+        ));
+    }
+    installation
+        .distribution
+        .filter(|it| *it == Distribution::Kubeadm)?;
+    let manifest = Files::read(machine, &[path]).await;
+    let text = &manifest.0.first()?.1;
+    let settings = settings(&manifest, text).unwrap_or_default();
+    if !is_down {
+        return Some((None, settings));
+    }
+    if let Some(problem) = manifest_folder::parse("etcd.yaml", text)?.problem {
+        let setting = Setting::new("the file", path, error_place(path, &problem));
+        return Some((
+            Some(Break::new(StartFault::ManifestUnreadable, path, problem).at(setting)),
+            settings,
+        ));
+    }
+    let (kubelet, pod) = tokio::join!(
+        kubelet_break(machine),
+        pod_error(machine, model::ACTIVE_MANIFEST, LOG_FILE)
+    );
+    let Some((found, value)) = pod.filter(|_| kubelet.is_none()) else {
+        return Some((kubelet, settings));
+    };
+    let named = |name: &str| {
+        settings
+            .iter()
+            .find(|setting| setting.name == name)
+            .cloned()
+    };
+    let setting = match (found.fault, value) {
+        (StartFault::PodImage, _) => named("image"),
+        (StartFault::ProgramMissing, _) => named("command"),
+        (StartFault::PodRejected, Some(resource)) => {
+            named(&format!("resources.requests.{resource}"))
+        }
+        (StartFault::PodCannotStart, Some(path)) => {
+            Some(manifest.setting("hostPath", "path", &path))
+        }
+        (StartFault::PauseImage, Some(image)) => Some(
+            Files::read(
+                machine,
+                &["/etc/containerd/config.toml", "/etc/crio/crio.conf"],
+            )
+            .await
+            .setting("the sandbox image", "", &image),
+        ),
+        (StartFault::ManifestUnreadable, _) => Some(Setting::new(
+            "the file",
+            path,
+            error_place(path, &found.message),
+        )),
+        _ => None,
+    };
+    Some((Some(found.at(setting)), settings))
+}
+
+fn settings(manifest: &Files, text: &str) -> Option<Vec<Setting>> {
+    let spec = pod_from_yaml(text)?.spec?;
+    let container = spec
+        .containers
+        .iter()
+        .find(|container| container.name == "etcd")?;
+    let mut settings = Vec::from_iter(
+        container
+            .image
+            .iter()
+            .map(|image| manifest.setting("image", "image", image)),
+    );
+    if let Some(program) = container.command.iter().flatten().next() {
+        let line = manifest.find(|line| line.trim_matches(['-', ' ', '"', '\'', ',']) == program);
+        settings.push(Setting::new(
+            "command",
+            program,
+            line.map(|(place, _)| place),
+        ));
+    }
+    let requests = container
+        .resources
+        .iter()
+        .flat_map(|it| &it.requests)
+        .flatten();
+    settings.extend(requests.map(|(name, amount)| {
+        manifest.setting(&format!("resources.requests.{name}"), name, &amount.0)
+    }));
+    Some(settings)
+}
+
+/// Returns the last error of the runtime or the kubelet about the pod, unless etcd itself has failed since.
+async fn pod_error(
+    machine: &dyn Machine,
+    manifest: &str,
+    log_file: &str,
+) -> Option<(Break, Option<String>)> {
+    let labels = [
+        ("io.kubernetes.pod.namespace", "kube-system"),
+        ("io.kubernetes.container.name", "etcd"),
+    ];
+    let pattern = format!("{POD_ERRORS}|{STARTED}");
+    let (file, runtime, log, starts) = tokio::join!(
+        machine.metadata(manifest),
+        cri::inspect(machine, &labels),
+        log_lines(machine, "kubelet", log_file, &pattern),
+        logs::pod_logs(machine)
+    );
+    let edited = file.ok()?.changed();
+    let of_this_kubelet = log.iter().rev().take_while(|line| !line.contains(STARTED));
+    // A back-off only follows an error of the container, which the runtime or etcd's log has.
+    let errors = Vec::from_iter(
+        of_this_kubelet
+            .filter(|line| !line.contains("etcd-events"))
+            .take_while(|line| !line.contains("CrashLoopBackOff"))
+            .map(|line| recognize(SOURCE, line, StartFault::StartFailed)),
+    );
+    if let Some(known) = errors
+        .iter()
+        .take(3)
+        .find(|(found, _)| found.fault != StartFault::StartFailed)
+    {
+        return Some(known.clone());
+    }
+    let last_run = runtime
+        .and_then(|it| it.last_termination)
+        .filter(|run| run.finished_at >= Some(edited));
+    if let Some(message) = last_run.and_then(|run| run.message) {
+        return Some(recognize(
+            "the container runtime",
+            &message,
+            StartFault::StartFailed,
+        ));
+    }
+    // A kubelet logs many passing errors, so one that is not known counts only if it repeats or etcd never ran.
+    let is_lasting = errors.len() > 2 || starts.last().is_none_or(|log| log.modified < edited);
+    errors
+        .into_iter()
+        .next()
+        .filter(|_| is_lasting)
+        .map(|(found, value)| (found.of_last_attempt(), value))
+}

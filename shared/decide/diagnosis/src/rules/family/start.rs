@@ -1,0 +1,337 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reports the first broken link of the chain that starts a member, and data that it would not find.
+
+use base::human::human_bytes;
+use base::shell::join;
+use model::{
+    ACTIVE_MANIFEST, Basis, Break, DataHome, OtherData, ProcessKind, STOPPED_MANIFEST, Setting,
+    StartFault,
+};
+use planner::{Activity, Choice, Command, Effect, Need, Refusal, RefusalId};
+
+use super::start_rules::{ELSEWHERE, FAILED, NOT_ON_VOLUME, RULES, rule};
+use crate::report::{Finding, Severity};
+use crate::rules::{ClusterView, Family, MemberView, rank};
+
+pub(crate) const FAMILY: Family = Family {
+    name: "start",
+    rules: RULES,
+    check,
+};
+pub(crate) const RANK: u8 = FAILED.rank;
+
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    for member in view.presumed_members() {
+        findings.extend(first_fault(view, member).or_else(|| not_on_volume(view, member)));
+    }
+}
+
+fn first_fault(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let broken = member.start_break();
+    // A member that a fault keeps down is corrected first, because the repair would start it without its data.
+    match view
+        .data_elsewhere(member)
+        .filter(|_| member.missing_mount().is_none())
+    {
+        Some(other) => Some(elsewhere(view, member, other)),
+        None => Some(broken_link(view, member, broken?)),
+    }
+}
+
+pub fn describe_break(found: &Break) -> String {
+    format!("{}: {}", rule(found.fault).title, found.message)
+}
+
+/// Says what to correct and where, in at most two sentences.
+pub fn repair_of_break(found: &Break) -> String {
+    let remedy = rule(found.fault).remedy;
+    match (&found.setting, found.fault) {
+        (Some(setting), StartFault::DataNotMounted) => format!(
+            "Mount {:?} while etcd is stopped. If that disk is no longer in use, remove {} instead.",
+            setting.value,
+            location(setting)
+        ),
+        (
+            Some(
+                setting @ Setting {
+                    wanted: Some(wanted),
+                    ..
+                },
+            ),
+            _,
+        ) => format!("Change {setting} to {wanted:?}, and then restart the kubelet."),
+        (None, _) | (_, StartFault::RuntimeDown) => remedy.to_owned(),
+        (Some(setting), _)
+            if setting
+                .place
+                .as_ref()
+                .is_some_and(|place| place.path == setting.value) =>
+        {
+            format!("{remedy} The error is at {}.", location(setting))
+        }
+        (Some(setting), _) => format!("{remedy} This concerns {setting}."),
+    }
+}
+
+fn location(setting: &Setting) -> String {
+    setting
+        .place
+        .as_ref()
+        .map_or_else(|| "its entry".to_owned(), ToString::to_string)
+}
+
+fn broken_link(view: &ClusterView<'_>, member: &MemberView<'_>, found: &Break) -> Finding {
+    let cause = match (&found.setting, found.fault, found.basis) {
+        (Some(setting), StartFault::DataNotMounted, _) => format!(
+            "{} has a file system for its data directory",
+            location(setting)
+        ),
+        (.., Basis::Current) => "etcd cannot be started until this is corrected".to_owned(),
+        (.., Basis::LastAttempt) => "the last start failed before etcd ran".to_owned(),
+    };
+    let mut finding = rule(found.fault)
+        .finding(member.subject(), cause)
+        .with_rank(RANK)
+        .with_evidence(&found.source, &found.message)
+        .with_remedy(repair_of_break(found));
+    if found.fault == StartFault::DataNotMounted && !view.is_failing(member) {
+        return runs_below_mount(view, member, finding);
+    }
+    for peer in &view.members {
+        let mut settings = peer
+            .start_chain()
+            .into_iter()
+            .flat_map(|chain| &chain.settings);
+        let Some(own) = found
+            .setting
+            .as_ref()
+            .filter(|own| settings.clone().all(|theirs| theirs.value != own.value))
+        else {
+            continue;
+        };
+        if let Some(theirs) = settings.find(|theirs| theirs.name == own.name) {
+            finding = finding.with_member_evidence(
+                "definition",
+                peer,
+                format!("{} {:?}", theirs.name, theirs.value),
+            );
+        }
+    }
+    let line =
+        command_after(member, found).map(|line| view.commands().on_member(member.observed, &line));
+    finding
+        .with_script(view.effects(Effect::Cure, [member]), line)
+        .with_command(view.commands().health_command())
+}
+
+/// The command that makes the correction take effect.
+fn command_after(member: &MemberView<'_>, found: &Break) -> Option<String> {
+    use StartFault::*;
+    let value = found.setting.as_ref().map(|setting| setting.value.as_str());
+    let is_in_fstab = found
+        .setting
+        .iter()
+        .flat_map(|setting| &setting.place)
+        .any(|place| place.path == "/etc/fstab");
+    Some(match found.fault {
+        DataNotMounted if is_in_fstab => join(["mount", value?]),
+        DataNotMounted => join(["systemctl", "start", value?]),
+        RuntimeDown => join(["systemctl", "restart", value?]),
+        KubeletDown | KubeletConfig | KubeletSwap | KubeletFlag | KubeletCertificate
+        | KubeletPodPath | PodRejected
+            if member.server().is_none() =>
+        {
+            "systemctl restart kubelet".to_owned()
+        }
+        _ => reload(member)?,
+    })
+}
+
+fn reload(member: &MemberView<'_>) -> Option<String> {
+    (member.observed.process.as_ref()?.kind == ProcessKind::LocalProcess)
+        .then(|| "systemctl daemon-reload".to_owned())
+}
+
+fn runs_below_mount(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    mut finding: Finding,
+) -> Finding {
+    finding.cause += ", but etcd runs on the disk below it";
+    if member.answers_as_listed && view.quorum.voters > 1 {
+        let text = "Do not mount it, because that would hide the data in use, and check that the \
+                    cluster has your data. Then move the data to that disk while the member is stopped, \
+                    or remove the outdated entry.";
+        return finding
+            .needing(Need::Attention)
+            .with_rank(rank::INDEPENDENT)
+            .with_remedy(text);
+    }
+    offer_stop(
+        view,
+        member,
+        finding,
+        "If your data is on that disk, stop the member, and then check again before you mount it.",
+        "If that disk is no longer in use, remove its entry.",
+    )
+}
+
+/// Lets the operator choose between the data that a member serves and the data that it should have found.
+fn offer_stop(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    finding: Finding,
+    go_back: &str,
+    stay: &str,
+) -> Finding {
+    let stop = view
+        .stop_command(member)
+        .into_iter()
+        .chain([view.commands().health_command()]);
+    finding
+        .with_severity(Severity::Critical)
+        .needing(Need::DataChoice)
+        .with_remedy("Choose which data to keep, because the writes cannot be merged.")
+        .with_effects(view.effects(Effect::Stop, [member]))
+        .with_choices([
+            Choice::new(go_back, stop)
+                .with_loss("the writes that it has accepted without that data"),
+            Choice::new(stay, []),
+        ])
+}
+
+fn elsewhere(view: &ClusterView<'_>, member: &MemberView<'_>, other: &OtherData) -> Finding {
+    let OtherData { path, identity, .. } = other;
+    let own = match member.start_chain().map(|chain| &chain.data_home) {
+        Some(DataHome::Node(own)) => format!("{own:?}"),
+        _ => "a directory that is not on a volume".to_owned(),
+    };
+    let state = if member.observed.answered() {
+        "serves a new, shorter history from"
+    } else {
+        "is set to use"
+    };
+    let facts = format!(
+        "member {} of cluster {}, raft index {}, {}, last written {}",
+        identity.member,
+        identity.cluster,
+        other.commit_index,
+        human_bytes(other.bytes.cast_signed()),
+        other.modified.strftime("%Y-%m-%d %H:%M UTC")
+    );
+    let mut finding = ELSEWHERE
+        .finding(
+            member.subject(),
+            format!("it {state} {own}, but {path:?} holds its earlier data"),
+        )
+        .with_evidence(format!("{path:?}"), facts);
+    for peer in view
+        .members
+        .iter()
+        .filter(|peer| peer.label() != member.label())
+    {
+        if let Some(DataHome::Node(theirs)) = peer.start_chain().map(|chain| &chain.data_home)
+            && format!("{theirs:?}") != own
+        {
+            finding = finding.with_member_evidence("data directory", peer, format!("{theirs:?}"));
+        }
+    }
+    let change = match other.correction.clone() {
+        Some(mut setting) => {
+            // The member is stopped first, which moves its manifest.
+            if let Some(place) = setting.place.as_mut().filter(|place| {
+                place.path == ACTIVE_MANIFEST && view.activity(member) != Activity::Stopped
+            }) {
+                STOPPED_MANIFEST.clone_into(&mut place.path);
+            }
+            format!(
+                "change {setting} to {:?}",
+                setting.wanted.as_deref().unwrap_or(path)
+            )
+        }
+        None => format!("make its definition use {path:?}"),
+    };
+    let retire = format!("If that data is outdated, rename `member` in {path:?}.");
+    if !view.is_failing(member) {
+        return offer_stop(
+            view,
+            member,
+            finding,
+            &format!("Stop the member, and then {change}."),
+            &retire,
+        );
+    }
+    let health = view.commands().health_command();
+    let reload =
+        reload(member).map(|line| Command::from(view.commands().on_member(member.observed, &line)));
+    let go_back = Choice::new(
+        format!("If the member last ran on it, {change}."),
+        reload.into_iter().chain([health.clone()]),
+    );
+    finding
+        .with_remedy(format!(
+            "Decide whether to use {path:?} again, and then check whether the member may start."
+        ))
+        .with_choices([go_back, Choice::new(retire, [health])])
+}
+
+fn not_on_volume(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let process = member
+        .observed
+        .process
+        .as_ref()
+        .filter(|it| it.setup.start_chain.data_home == DataHome::Container)?;
+    let finding = NOT_ON_VOLUME
+        .finding(member.subject(), "its data is deleted with its container")
+        .with_evidence(
+            member.place_of("data-dir"),
+            format!("no mount holds {:?}", process.config.data_dir()),
+        )
+        .with_command(view.commands().snapshot_command());
+    // Docker keeps the container when it restarts it.
+    Some(if process.is_kubelet_managed() {
+        finding
+    } else {
+        finding.with_severity(Severity::Info)
+    })
+}
+
+impl ClusterView<'_> {
+    /// Whether the member is stopped or keeps exiting, so that it serves no data.
+    pub(crate) fn is_failing(&self, member: &MemberView<'_>) -> bool {
+        !member.observed.answered() && (member.is_down() || self.is_crash_looping(member))
+    }
+
+    /// Refuses any operation that needs to start this member. Evidence that may be outdated can be overridden.
+    pub fn start_chain_refusal(&self, member: &MemberView<'_>) -> Option<Refusal> {
+        let found = member.start_break()?;
+        let id = match found.basis {
+            Basis::Current => RefusalId::CannotStart,
+            Basis::LastAttempt => RefusalId::WouldFail,
+        };
+        let sentence = format!(
+            "{} cannot be started, because {}",
+            member.label(),
+            describe_break(found)
+        );
+        Some(self.with_repair_precaution(
+            member,
+            Refusal::from_remedy(id, sentence, broken_link(self, member, found).remedy),
+        ))
+    }
+
+    /// Refuses a recovery that would not read the member's real data.
+    pub(crate) fn data_elsewhere_refusal(&self, member: &MemberView<'_>) -> Option<Refusal> {
+        let finding = elsewhere(self, member, self.data_elsewhere(member)?);
+        let sentence = format!(
+            "the data of {} would be left out: {}",
+            member.label(),
+            finding.cause
+        );
+        Some(self.with_repair_precaution(
+            member,
+            Refusal::from_remedy(RefusalId::CannotStart, sentence, finding.remedy),
+        ))
+    }
+}

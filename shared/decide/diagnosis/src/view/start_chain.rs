@@ -1,0 +1,63 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Says whether a member can be started, and whether it would find its data.
+
+use model::{Break, DataHome, OtherData, StartChain, StartFault};
+
+use super::{ClusterView, MemberView};
+
+/// Below this size, the sizes of two databases say nothing about their histories.
+const NEARLY_EMPTY_BYTES: u64 = 1 << 20;
+
+impl<'a> MemberView<'a> {
+    pub(crate) fn start_chain(&self) -> Option<&'a StartChain> {
+        Some(&self.observed.process.as_ref()?.setup.start_chain)
+    }
+
+    /// Returns the fault to correct first. That is a missing mount, because etcd would otherwise start without it.
+    pub(crate) fn start_break(&self) -> Option<&'a Break> {
+        self.missing_mount().or(self
+            .start_chain()?
+            .breaks
+            .first()
+            .filter(|_| !self.observed.answered()))
+    }
+
+    pub(crate) fn missing_mount(&self) -> Option<&'a Break> {
+        self.start_chain()?
+            .breaks
+            .iter()
+            .find(|found| found.fault == StartFault::DataNotMounted)
+    }
+}
+
+impl ClusterView<'_> {
+    /// Returns another directory that has a longer history of this member than its own.
+    pub(crate) fn data_elsewhere<'m>(&self, member: &MemberView<'m>) -> Option<&'m OtherData> {
+        let (chain, status) = (member.start_chain()?, member.observed.status.value());
+        let own_index = match status {
+            // Each raft entry adds at most one revision, so this data was restored.
+            Some(status) if status.header.revision.unsigned_abs() > status.raft_index + 1 => {
+                return None;
+            }
+            Some(status) => status.raft_index,
+            None if chain.data_home == DataHome::Container => 0,
+            None => member.storage()?.raft.as_ref()?.commit_index,
+        };
+        // A restore begins a new log, so restored data can have a low index.
+        let is_larger = |other: &OtherData| {
+            status.is_some_and(|status| status.header.cluster_id != other.identity.cluster)
+                && other.bytes > NEARLY_EMPTY_BYTES.max(4 * member.database_bytes())
+        };
+        // Beside a quorum that works without this member, only the listed member's data could rejoin.
+        let is_outdated = |other: &OtherData| {
+            self.quorum_holds()
+                && !member.health.is_healthy()
+                && (member.listed().is_none() || other.identity.member != member.id())
+        };
+        let longer = chain.other_data.iter().filter(|other| {
+            (other.commit_index > own_index || is_larger(other)) && !is_outdated(other)
+        });
+        longer.max_by_key(|other| other.commit_index)
+    }
+}

@@ -1,0 +1,186 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! What has to work for a member to start on its data, whichever program manages it.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::{Place, WalIdentity};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StartChain {
+    /// The faults that were found, in the order of their links. None does not prove that a start succeeds.
+    pub breaks: Vec<Break>,
+    /// The values in its definition that a peer's can be compared with.
+    #[serde(skip)]
+    pub settings: Vec<Setting>,
+    pub data_home: DataHome,
+    /// Other directories with data of this member. They are searched only if its own is empty or new.
+    pub other_data: Vec<OtherData>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Link {
+    Definition,
+    Supervisor,
+    Runtime,
+    Program,
+    Mounts,
+    Process,
+}
+
+/// A fault has the same name as its finding, and as its log signature if it has one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum StartFault {
+    ManifestUnreadable,
+    UnitInvalid,
+    UnitFileMissing,
+    UnitBlocked,
+    UnitPrestart,
+    KubeletDown,
+    KubeletConfig,
+    KubeletSwap,
+    KubeletFlag,
+    KubeletCertificate,
+    KubeletPodPath,
+    PodRejected,
+    RuntimeDown,
+    PauseImage,
+    PodImage,
+    ProgramMissing,
+    PodCannotStart,
+    DataNotMounted,
+    StartFailed,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Break {
+    pub link: Link,
+    pub fault: StartFault,
+    pub basis: Basis,
+    /// Who or what reports `message`.
+    pub source: String,
+    pub message: String,
+    /// The value to correct.
+    pub setting: Option<Setting>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Basis {
+    /// The evidence disappears when the fault is corrected.
+    Current,
+    /// The evidence stays until the next start, so the fault may be gone.
+    LastAttempt,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Setting {
+    pub name: String,
+    pub value: String,
+    pub place: Option<Place>,
+    /// The right value, if it is known.
+    pub wanted: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", content = "path", rename_all = "kebab-case")]
+pub enum DataHome {
+    #[default]
+    Unknown,
+    Node(String),
+    /// No volume holds the data directory.
+    Container,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OtherData {
+    pub path: String,
+    pub identity: WalIdentity,
+    pub commit_index: u64,
+    pub bytes: u64,
+    pub modified: Timestamp,
+    /// The change that makes the member use this directory, if one is enough.
+    pub correction: Option<Setting>,
+}
+
+impl StartFault {
+    pub fn link(self) -> Link {
+        use StartFault::*;
+        match self {
+            ManifestUnreadable | UnitInvalid | UnitFileMissing => Link::Definition,
+            UnitBlocked | UnitPrestart | KubeletDown | KubeletConfig | KubeletSwap
+            | KubeletFlag | KubeletCertificate | KubeletPodPath | PodRejected => Link::Supervisor,
+            RuntimeDown | PauseImage => Link::Runtime,
+            PodImage | ProgramMissing => Link::Program,
+            PodCannotStart | DataNotMounted => Link::Mounts,
+            StartFailed => Link::Process,
+        }
+    }
+}
+
+impl Break {
+    pub fn new(fault: StartFault, source: &str, message: impl Into<String>) -> Self {
+        Self {
+            link: fault.link(),
+            fault,
+            basis: Basis::Current,
+            source: source.to_owned(),
+            message: message.into(),
+            setting: None,
+        }
+    }
+
+    #[must_use]
+    pub fn at(self, setting: impl Into<Option<Setting>>) -> Self {
+        Self {
+            setting: setting.into(),
+            ..self
+        }
+    }
+
+    #[must_use]
+    pub fn of_last_attempt(self) -> Self {
+        Self {
+            basis: Basis::LastAttempt,
+            ..self
+        }
+    }
+}
+
+impl Setting {
+    pub fn new(name: &str, value: &str, place: Option<Place>) -> Self {
+        Self {
+            name: name.to_owned(),
+            value: value.to_owned(),
+            place,
+            wanted: None,
+        }
+    }
+
+    #[must_use]
+    pub fn wanting(self, value: &str) -> Self {
+        Self {
+            wanted: Some(value.to_owned()),
+            ..self
+        }
+    }
+}
+
+impl std::fmt::Display for Setting {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} {:?}", self.name, self.value)?;
+        self.place
+            .iter()
+            .try_for_each(|place| write!(f, " in {place}"))
+    }
+}
+
+impl StartChain {
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
