@@ -9,15 +9,20 @@ certificate=/var/lib/kubelet/pki/kubelet-client-current.pem
 
 ctr() { sh /etc/lab/ctr "$@"; }
 
-# Stops the kubelet, etcd and its sandbox, as a reboot does.
-halt_member() {
-    systemctl stop kubelet
-    : >/var/log/kubelet.log
+kill_pods() {
     for task in /run/containerd/io.containerd.runtime.v2.task/k8s.io/*; do
-        grep -qs 'sandbox-name":"etcd-' "$task/config.json" || continue
+        grep -Eqs "sandbox-name\":\"($1)-" "$task/config.json" || continue
         ctr tasks kill --signal KILL "${task##*/}" || true
         while [ -e "$task/config.json" ]; do sleep 0.1; done
     done
+}
+
+# Stops the kubelet and the pods of etcd and the API server, as a reboot does. A kubelet whose API
+# server outlived etcd would wait for its requests to time out before it starts a pod.
+halt_member() {
+    systemctl stop kubelet
+    : >/var/log/kubelet.log
+    kill_pods 'etcd|kube-apiserver'
 }
 
 start_member() {
@@ -25,7 +30,14 @@ start_member() {
     : >/run/lab/kubelet.slow
 }
 
-skip_back_off() { systemctl try-restart kubelet; }
+skip_back_off() {
+    systemctl stop kubelet
+    # Fails if the plan did not start the runtime.
+    ctr version
+    kill_pods kube-apiserver
+    systemctl start kubelet
+}
+
 use_new_directory() { edit $manifest 's,path: /var/lib/etcd,&-new,'; }
 
 # Makes the kubelet read its client certificate from a file, as it does after `kubeadm join`.
