@@ -29,6 +29,9 @@ pub(crate) enum EventKind {
     Voters,
     /// Talos has generated etcd's configuration.
     Configured,
+    KubeletStarted,
+    /// The etcd pod has started, or a new kubelet tries to start it.
+    PodStarting,
     /// A peer is connected.
     PeerActive,
     /// A peer left the member list.

@@ -140,6 +140,16 @@
   texts:
     - { text: "service[etcd](Preparing)", kind: plain }
     - { text: "service[etcd](Running)", kind: plain }
+- event: kubelet-started
+  texts:
+    - { text: "Started kubelet", kind: plain }
+- event: pod-starting
+  texts:
+    # A new kubelet logs this before it reads the manifests, and then repeats any error that remains.
+    - { text: "Adding static pod path", kind: plain }
+    - { text: "Adding pod path", kind: plain }
+    - { text: "Observed pod startup duration", kind: plain }
+    - { text: "ContainerStarted", kind: plain }
 - event: harmless
   texts:
     # etcd 3.6 retries this until the first raft snapshot exists.

@@ -660,9 +660,11 @@ signatures:
         in: "etcd 3.4.23 .. etcd 3.5.30"
       - text: "unrecognized feature gate: {gate:word}"
         kind: plain
+        except: ["flags-based config"]
         in: "etcd 3.6.14 .. etcd 3.7.1"
       - text: "cannot set feature gate {gate:word} to"
         kind: plain
+        except: ["flags-based config"]
         in: "etcd 3.6.14 .. etcd 3.7.1"
       - text: "cannot bind both --listen-client-urls and --listen-client-http-urls"
         kind: any

@@ -17,6 +17,7 @@ signatures:
     remedy: >-
       Remove the setting from the kubelet's configuration file or from the files that `systemctl cat
       kubelet` lists. Then restart the kubelet.
+    over_when: [ready, kubelet]
     references:
       - "kubernetes cmd/kubelet/app/server.go"
     texts:
@@ -24,8 +25,10 @@ signatures:
         kind: plain
       - text: "unrecognized feature gate: {flag:word}"
         kind: plain
+        except: ["for flag -feature-gates"]
       - text: "cannot set feature gate {flag:word} to "
         kind: plain
+        except: ["for flag -feature-gates"]
 
   - id: kubelet-config
     severity: fatal
@@ -40,6 +43,7 @@ signatures:
     remedy: >-
       Correct the error that the message names, or restore the kubelet's configuration file from
       another control-plane node. Then restart the kubelet.
+    over_when: [ready, kubelet]
     references:
       - "kubernetes cmd/kubelet/app/server.go"
     texts:
@@ -50,6 +54,8 @@ signatures:
       - text: "ailed to load kubelet config file"
         kind: plain
       - text: "ailed to validate kubelet configuration"
+        kind: plain
+      - text: "misconfiguration: kubelet cgroup driver"
         kind: plain
 
   - id: kubelet-swap
@@ -64,6 +70,7 @@ signatures:
     remedy: >-
       Run `swapoff -a` and restart the kubelet. To keep swap off after a reboot, remove it from
       /etc/fstab or mask its systemd unit.
+    over_when: [ready, kubelet]
     references:
       - "kubernetes pkg/kubelet/cm/container_manager_linux.go"
     texts:
@@ -82,6 +89,7 @@ signatures:
     remedy: >-
       Give the kubelet a kubeconfig with a valid client certificate, usually in
       /etc/kubernetes/kubelet.conf. Then restart the kubelet.
+    over_when: [ready, kubelet]
     references:
       - "kubernetes pkg/kubelet/certificate/bootstrap/bootstrap.go"
     texts:
@@ -104,6 +112,7 @@ signatures:
     remedy: >-
       Start the container runtime, and read its journal if it fails. Check that its CRI plugin is
       enabled and that the kubelet uses its socket.
+    over_when: [ready, kubelet, pod]
     references:
       - "kubernetes pkg/kubelet/kuberuntime/kuberuntime_manager.go"
     texts:
@@ -115,8 +124,10 @@ signatures:
         kind: plain
       - text: "failed to get docker version"
         kind: plain
-      - text: "container runtime is down"
+      - text: "dial unix"
         kind: plain
+        needs: ["containerd.sock", "crio.sock", "cri-dockerd.sock"]
+        except: ["container factory"]
 
   - id: kubelet-pod-path
     severity: fatal
@@ -131,6 +142,7 @@ signatures:
     remedy: >-
       Set staticPodPath in the kubelet's configuration to the directory with etcd's manifest and
       restart the kubelet, or move the directory back.
+    over_when: [ready, pod]
     references:
       - "kubernetes pkg/kubelet/config/file.go"
     texts:
@@ -150,6 +162,7 @@ signatures:
     remedy: >-
       Correct the line or field of the manifest that the message names. The kubelet then starts etcd
       without a restart.
+    over_when: [ready, pod]
     references:
       - "kubernetes pkg/kubelet/config/file.go"
     texts:
@@ -173,6 +186,7 @@ signatures:
     remedy: >-
       Lower the resource request or correct the requirement in etcd's manifest, so that the pod fits
       on the node.
+    over_when: [ready, pod]
     references:
       - "kubernetes pkg/kubelet/lifecycle/predicate.go"
     texts:
@@ -198,6 +212,7 @@ signatures:
     remedy: >-
       Pull or import the pause image, or correct its name in the configuration of the container
       runtime.
+    over_when: [ready, pod]
     references:
       - "containerd internal/cri/server/podsandbox/sandbox_run.go"
     texts:
@@ -220,6 +235,7 @@ signatures:
       The image is not on the node and cannot be pulled, or its name is invalid.
     remedy: >-
       Correct the image in etcd's manifest, or pull or import it on the node.
+    over_when: [ready, pod]
     references:
       - "kubernetes pkg/kubelet/images/image_manager.go"
     texts:
@@ -248,11 +264,13 @@ signatures:
     remedy: >-
       Correct the command in the definition of etcd's container, or use an image that contains the
       program.
+    over_when: [ready, pod]
     references:
       - "runc libcontainer/standard_init_linux.go"
     texts:
       - text: "exec: {program:word}: executable file not found"
         kind: plain
+        needs: ["ontainer"]
       - text: "exec: {program:word}: stat "
         kind: plain
       - text: "executable file `{program:word}` not found"
@@ -271,6 +289,7 @@ signatures:
     remedy: >-
       Correct the volume's path or type, or mount the disk that holds the path. Do not create an
       empty data directory in its place.
+    over_when: [ready, pod]
     references:
       - "kubernetes pkg/volume/hostpath/host_path.go"
     texts:
@@ -283,8 +302,6 @@ signatures:
       - text: "error while creating mount source path {path:word}"
         kind: plain
       - text: "failed to mkdir {path:word}"
-        kind: plain
-      - text: "MountVolume.SetUp failed for volume"
         kind: plain
 
   - id: unit-file-missing

@@ -100,6 +100,10 @@ pub enum ResolvingEvent {
     Applied,
     /// Talos has generated etcd's configuration.
     Configured,
+    /// The kubelet has completed its start.
+    Kubelet,
+    /// The etcd pod has started, or a new kubelet tries to start it.
+    Pod,
 }
 
 /// A log message that identifies a signature or an event.

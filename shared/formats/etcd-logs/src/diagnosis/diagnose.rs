@@ -17,7 +17,7 @@ use super::rank::{
 };
 use super::state;
 use super::types::{DiagnosedWindow, Finding, LogDiagnosis, Verdict};
-use crate::catalogue::{Catalogue, Severity, Signature};
+use crate::catalogue::{Catalogue, START_GROUP, Severity, Signature};
 use crate::scan::{ExitReporter, Failure, Hit, Scan};
 
 /// Slowness that ended this long before the end of the log is a minor finding.
@@ -68,7 +68,10 @@ impl Catalogue {
         let mut hits = Triage::default();
         for (signature, hit) in self.with_signatures(&scan.hits) {
             let stays_resolved = hit.is_resolved && !is_leader_flapping(signature, hit, scan);
-            if stays_resolved || has_stopped_repeating(signature, hit, scan) {
+            if stays_resolved
+                || runs_despite(signature, scan)
+                || has_stopped_repeating(signature, hit, scan)
+            {
                 hits.resolved.push((signature, hit));
             } else if is_health_check(hit)
                 || (is_minor(signature, hit, scan) && !is_stall_before_exit(hit, scan))
@@ -163,6 +166,12 @@ fn is_symptom(signature: &Signature, hit: &Hit, cause: Option<&Signature>, scan:
     };
     let shares_exit = is_in_exit_lines(cause, scan) && is_in_exit_lines(signature, scan);
     is_symptom_of(signature, cause) || hit.together_with.contains(&cause.id) || shares_exit
+}
+
+/// Whether etcd works despite a start error, as it does beside a failed kubelet that does not manage it.
+fn runs_despite(signature: &Signature, scan: &Scan) -> bool {
+    let has_exited = scan.run.failure.is_some() || scan.run.signal.is_some();
+    signature.group == START_GROUP && !has_exited && state::shows_a_working_member(scan)
 }
 
 fn is_excerpt(scan: &Scan) -> bool {

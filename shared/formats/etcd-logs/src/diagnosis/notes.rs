@@ -10,7 +10,7 @@ use base::plugin::Plugin;
 
 use super::state::{is_mostly_unrecognized, shows_a_working_member, state};
 use super::types::{MemberState, Note, Verdict};
-use crate::catalogue::{Origin, Platform, Signature};
+use crate::catalogue::{Origin, Platform, START_GROUP, Signature};
 use crate::scan::Scan;
 
 const SAVE_LOG_COMMAND: &str = "kubectl -n kube-system logs etcd-NODE > etcd.log";
@@ -23,7 +23,9 @@ const SHORT_UPTIME_SECONDS: i64 = 600;
 pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) -> Vec<Note> {
     let notes = [
         incomplete_log_note(scan),
-        unknown_state_note(scan, verdict),
+        // An etcd that was never started has no log to ask for.
+        unknown_state_note(scan, verdict)
+            .filter(|_| cause.is_none_or(|it| it.group != START_GROUP)),
         wiped_note(scan),
         force_new_cluster_note(scan),
         stopped_note(scan),

@@ -26,7 +26,8 @@ use crate::format::Header;
 use crate::line::{Format, Wrapper, truncate};
 use crate::scan::{Line, Scanner};
 use crate::wrapper::{
-    Producer, SplitLineJoiner, Unwrapped, member_label_in_prefix, producer_of, unwrap_line,
+    Producer, SplitLineJoiner, Unwrapped, concerns_start, member_label_in_prefix, producer_of,
+    unwrap_line,
 };
 
 const CSV_HEADER_SEARCH_LINES: u64 = 5;
@@ -476,11 +477,12 @@ fn has_lost_line_break(text: &str, candidates: &[Candidate]) -> bool {
     !candidates.is_empty() && find_next_record(text, may_have_panic).is_some()
 }
 
-/// A journal names the program of each line. Any other line of a node's log has to name etcd.
+/// A journal names the program of each line. Any other line of a node's log has to concern etcd.
 fn is_system_evidence(line: &Unwrapped<'_>) -> bool {
     let is_from_journal = !line.label.is_empty() && line.meta.undated_seconds.is_some();
     is_from_journal
         || line.meta.producer == Producer::Etcd
+        || concerns_start(&line.text)
         || line.is_etcd_record()
         || line.is_report_about_etcd()
         || line.text.contains("Serving securely on ")

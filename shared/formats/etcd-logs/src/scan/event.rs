@@ -20,6 +20,7 @@ use crate::catalogue::{Candidate, Event, EventKind, ResolvingEvent, parse_versio
 use crate::error::MAX_MEMBERS;
 use crate::format::Record;
 use crate::line::{Format, sanitize};
+use crate::wrapper::Producer;
 
 impl Scanner<'_> {
     /// Whether the scanner can skip this candidate. A healthy member keeps logging successful hash checks and
@@ -90,6 +91,16 @@ impl Scanner<'_> {
         };
         let text = &event.texts[text_index];
         if !matches_record(text, record, &mut |_, _| ()) {
+            return false;
+        }
+        // These do not explain their line, so that a healthy kubelet's log is not taken for a member's.
+        if matches!(
+            event.event,
+            EventKind::KubeletStarted | EventKind::PodStarting
+        ) {
+            if line.meta.producer == Producer::Starter {
+                self.update_run(event, &BTreeMap::new(), line, record);
+            }
             return false;
         }
         if event.platform.is_some() {
@@ -165,6 +176,8 @@ impl Scanner<'_> {
             }
             EventKind::SnapshotApplied => self.resolve(ResolvingEvent::Applied),
             EventKind::Configured => self.resolve(ResolvingEvent::Configured),
+            EventKind::KubeletStarted => self.resolve(ResolvingEvent::Kubelet),
+            EventKind::PodStarting => self.resolve(ResolvingEvent::Pod),
             EventKind::Voters => {
                 let ids = values.get("voters").map_or("", String::as_str).split(' ');
                 let ids = ids.filter_map(|id| id.parse::<u64>().ok());

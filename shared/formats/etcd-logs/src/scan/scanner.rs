@@ -226,6 +226,9 @@ impl<'c> Scanner<'c> {
             self.run.summary.last_line = line.number;
             matched |= self.apply_signatures(line, &record);
         }
+        if producer == Producer::Starter && !matched {
+            return None;
+        }
         let recognized = matched || self.is_about_etcd(line, &record);
         self.stats.recognized_lines += u64::from(recognized);
         self.stats.unrecognized_lines += u64::from(!recognized);

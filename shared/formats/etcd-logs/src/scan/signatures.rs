@@ -16,11 +16,11 @@ use super::tally::Tally;
 use super::types::{Evidence, ExitReporter, Failure, Line, PanicTrace, SignatureMatch};
 use crate::catalogue::Writers;
 use crate::catalogue::{
-    Candidate, NO_LEADER, Platform, ResolvingEvent, Severity, Signature, TextKind,
+    Candidate, NO_LEADER, Platform, ResolvingEvent, START_GROUP, Severity, Signature, TextKind,
 };
 use crate::format::Record;
 use crate::line::{Format, Level, sanitize};
-use crate::wrapper::{Producer, is_etcd_source, names_etcd, names_other_pod};
+use crate::wrapper::{Producer, concerns_start, is_etcd_source, names_etcd, names_other_pod};
 
 /// Of several matching signatures, the one with the lowest `rank` is the cause. A fatal signature with a rank
 /// up to this value always ends etcd, whatever the line's log level.
@@ -51,7 +51,9 @@ impl Scanner<'_> {
         let facts = self.find_matches(line, record, &mut matches);
         let announces_exit = self.announces_exit(line, record);
         // Errors are expected during the shutdown that follows a signal.
-        let is_orderly_shutdown = self.run.summary.signal.is_some() && !announces_exit;
+        let is_orderly_shutdown = self.run.summary.signal.is_some()
+            && !announces_exit
+            && line.meta.producer != Producer::Starter;
         if !is_orderly_shutdown {
             if announces_exit || facts.has_problem_that_ends_etcd {
                 self.record_failure(line.number, record, &matches, exit_reporter(line));
@@ -84,6 +86,8 @@ impl Scanner<'_> {
             // Two kinds of match are not about etcd: a fatal problem in a Kubernetes component's line, and an
             // OS error with which k3s or RKE2 exits.
             let is_about_etcd = match line.meta.producer {
+                Producer::Starter => signature.group == START_GROUP,
+                _ if signature.group == START_GROUP => concerns_start(line.text),
                 Producer::Kubernetes => signature.severity != Severity::Fatal,
                 Producer::RancherExit => text.kind != TextKind::Os,
                 _ => true,
@@ -116,6 +120,13 @@ impl Scanner<'_> {
         if !matches.is_empty() && !self.is_evidence(line, record, matches) {
             matches.clear();
             facts.has_problem_that_ends_etcd = false;
+        }
+        // A start error can quote others, such as a failed lookup of the registry. The first is most specific.
+        let indexes = matches.iter().map(|it| it.signature_index);
+        let start_errors =
+            indexes.filter(|it| self.catalogue.signatures()[*it].group == START_GROUP);
+        if let Some(first) = start_errors.min() {
+            matches.retain(|it| it.signature_index == first);
         }
         // A generic message only introduces another error, so drop it if that error matched too.
         if matches.len() > 1 && matches.iter().any(|matched| !matched.is_generic) {

@@ -7,8 +7,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use jiff::Timestamp;
 
 use super::matches::captured_values;
+use super::start_error::unquote;
 use super::types::{Evidence, Hit, Line};
-use crate::catalogue::Catalogue;
+use crate::catalogue::{Catalogue, START_GROUP};
 use crate::format::{Header, Record};
 use crate::line::{hide_user_info, sanitize, truncate};
 
@@ -203,7 +204,10 @@ impl Tally {
             first: self.first.evidence(),
             last: self.latest.last().map(|(_, sample)| sample.evidence())?,
             captured: values
-                .map(|(name, value)| (name.to_owned(), sanitize(&value)))
+                .map(|(name, value)| match signature.group {
+                    START_GROUP => (name.to_owned(), sanitize(unquote(&value))),
+                    _ => (name.to_owned(), sanitize(&value)),
+                })
                 .collect(),
             peers: self.peers.into_iter().collect(),
             clients: self.clients.into_iter().collect(),

@@ -121,6 +121,8 @@ pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
                 "Succeeded",
             ]) {
                 Producer::SystemdExit
+            } else if text.contains("Failed to load environment files") {
+                Producer::Starter
             } else {
                 Producer::Irrelevant
             }
@@ -130,6 +132,13 @@ pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
                 && contains_any(&["kube-system", "openshift-etcd"]) =>
         {
             Producer::Kubernetes
+        }
+        // Before 1.21, an error about a flag does not name the kubelet.
+        "kubelet"
+            if super::concerns_start(text)
+                || contains_any(&["] unknown flag", "] unrecognized feature"]) =>
+        {
+            Producer::Starter
         }
         "kernel" | "systemd" | "sshd" | "dockerd" | "kubelet" | "containerd" => {
             Producer::Irrelevant

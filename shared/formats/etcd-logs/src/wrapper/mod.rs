@@ -4,6 +4,7 @@
 //! or a split line) are parsed. Any other prefix is skipped by searching for the record.
 
 mod journald;
+mod kubelet;
 mod parse_line;
 mod prefix;
 mod runtime;
@@ -11,6 +12,7 @@ mod unwrap;
 mod writer;
 
 pub(crate) use journald::producer_of;
+pub(crate) use kubelet::concerns_start;
 pub use parse_line::parse_line;
 pub(crate) use prefix::{log_stem, member_label_in_prefix};
 pub(crate) use unwrap::{LineMetadata, Producer, SplitLineJoiner, Unwrapped, unwrap_line};

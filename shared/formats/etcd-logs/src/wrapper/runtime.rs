@@ -146,6 +146,8 @@ pub(super) fn strip_klog(line: &str) -> Option<Unwrapped<'_>> {
     unwrapped.meta.header.level = is_fatal.then_some(Level::Fatal);
     unwrapped.meta.producer = if is_fatal || topics.iter().any(|topic| message.contains(topic)) {
         Producer::Kubernetes
+    } else if super::concerns_start(message) {
+        Producer::Starter
     } else {
         Producer::Irrelevant
     };

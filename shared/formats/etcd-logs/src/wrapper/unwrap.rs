@@ -40,6 +40,8 @@ pub(crate) enum Producer {
     RancherExit,
     /// A Kubernetes component, about etcd or about its own exit.
     Kubernetes,
+    /// The kubelet or systemd, possibly about a failure to start etcd. Only such a failure counts.
+    Starter,
     /// systemd, reporting that etcd's process exited.
     SystemdExit,
     /// A program with an unfamiliar name. Its lines count only if they have one of etcd's log formats.
@@ -52,7 +54,11 @@ impl Producer {
     pub(crate) fn is_other_program_about_etcd(self) -> bool {
         matches!(
             self,
-            Self::Rancher | Self::RancherExit | Self::Kubernetes | Self::SystemdExit
+            Self::Rancher
+                | Self::RancherExit
+                | Self::Kubernetes
+                | Self::Starter
+                | Self::SystemdExit
         )
     }
 }

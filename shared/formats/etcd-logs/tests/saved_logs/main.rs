@@ -13,6 +13,7 @@ mod members;
 mod order;
 mod properties;
 mod shapes;
+mod start_errors;
 mod states;
 mod traces;
 
