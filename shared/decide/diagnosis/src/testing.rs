@@ -223,6 +223,7 @@ pub fn cluster(size: usize) -> Observation {
             notes: Vec::new(),
             without_process: Vec::new(),
             failed_logins: Vec::new(),
+            reached_nodes: Vec::new(),
         },
         cluster_id: Some(CLUSTER),
         list_source: ListSource::Linearizable {

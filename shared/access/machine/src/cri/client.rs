@@ -14,8 +14,8 @@ use tonic::{Code, Request};
 use tonic_prost::ProstCodec;
 
 use super::wire::{
-    ContainerFilter, ContainerStateValue, ListContainersRequest, ListContainersResponse, RUNNING,
-    StopContainerRequest,
+    ContainerFilter, ContainerStateValue, IdRequest, ImageMessage, ListContainersRequest,
+    ListContainersResponse, RUNNING, StopContainerRequest,
 };
 use crate::{Machine, Socket};
 
@@ -41,6 +41,27 @@ pub async fn is_running(
 ) -> Option<bool> {
     let query = async { list(&connect(machine, socket).await?, RUNNING, labels).await };
     Some(!timeout(TIMEOUT, query).await.ok()??.containers.is_empty())
+}
+
+/// Whether the first runtime that answers has an image.
+pub async fn has_image(machine: &dyn Machine, name: &str) -> Option<bool> {
+    for socket in SOCKETS {
+        let image = Some(IdRequest {
+            id: name.to_owned(),
+        });
+        let query = async {
+            call(
+                &connect(machine, socket).await?,
+                "ImageStatus",
+                ImageMessage { image },
+            )
+            .await
+        };
+        if let Ok(Some(ImageMessage { image })) = timeout(TIMEOUT, query).await {
+            return Some(image.is_some());
+        }
+    }
+    None
 }
 
 /// Stops the running containers with these labels, and kills them after `grace`. Returns `None` if
@@ -97,9 +118,14 @@ where
     Req: prost::Message + Clone + 'static,
     Resp: prost::Message + Default + 'static,
 {
+    let service = if method == "ImageStatus" {
+        "Image"
+    } else {
+        "Runtime"
+    };
     let mut grpc = Grpc::new(channel.clone());
     for version in VERSIONS {
-        let path: PathAndQuery = format!("/runtime.{version}.RuntimeService/{method}")
+        let path: PathAndQuery = format!("/runtime.{version}.{service}Service/{method}")
             .parse()
             .ok()?;
         grpc.ready().await.ok()?;

@@ -6,5 +6,5 @@ mod client;
 mod inspect;
 mod wire;
 
-pub use client::{SOCKETS, is_running, stop};
+pub use client::{SOCKETS, has_image, is_running, stop};
 pub use inspect::{Inspection, inspect};

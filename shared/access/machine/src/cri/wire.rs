@@ -109,3 +109,10 @@ pub struct StatusResponse {
     #[prost(btree_map = "string, string", tag = "2")]
     pub info: BTreeMap<String, String>,
 }
+
+/// Serves as both ImageStatusRequest and ImageStatusResponse, whose field 1 begins with a name or an ID.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct ImageMessage {
+    #[prost(message, optional, tag = "1")]
+    pub image: Option<IdRequest>,
+}

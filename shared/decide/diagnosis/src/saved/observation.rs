@@ -69,6 +69,7 @@ impl Roster {
                 notes: Vec::new(),
                 without_process: Vec::new(),
                 failed_logins: Vec::new(),
+                reached_nodes: Vec::new(),
             },
             cluster_id: Some(ClusterId::default()),
             list_source: ListSource::Serializable {

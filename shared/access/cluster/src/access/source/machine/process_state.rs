@@ -89,7 +89,19 @@ pub async fn processes(
     if is_static_pod && let Some(log) = pod_logs.last() {
         let tail = pod_tail(machine, &pod_logs).await;
         let pod = new_process(machine, &log.pod, &installation.config, tail);
-        return vec![as_static_pod(pod, log, &running, service)];
+        let mut pod = as_static_pod(pod, log, &running, service);
+        // The starts of an earlier manifest are no crash loop of this one.
+        if is_pod_down
+            && installation.manifest_directory().is_some()
+            && machine
+                .metadata(&installation.file)
+                .await
+                .is_ok_and(|file| file.changed() > log.modified)
+        {
+            (pod.state, pod.restart_count) = (ProcessState::Created, None);
+            pod.state_text = "Not started since its manifest changed".to_owned();
+        }
+        return vec![pod];
     }
 
     if !running.is_empty() {

@@ -56,14 +56,29 @@ pub(super) async fn examine(
         kubelet_break(machine),
         pod_error(machine, model::ACTIVE_MANIFEST, LOG_FILE)
     );
-    let Some((found, value)) = pod.filter(|_| kubelet.is_none()) else {
-        return Some((kubelet, settings));
-    };
     let named = |name: &str| {
         settings
             .iter()
             .find(|setting| setting.name == name)
             .cloned()
+    };
+    let Some((found, value)) = pod.filter(|_| kubelet.is_none()) else {
+        // A kubelet that waits for a stalled API server has not tried to pull the image yet.
+        if let Some(image) =
+            named("image").filter(|_| kubelet.is_none() && path == model::ACTIVE_MANIFEST)
+            && cri::has_image(machine, &image.value).await == Some(false)
+        {
+            let found = Break::new(
+                StartFault::PodImage,
+                "the container runtime",
+                format!(
+                    "{:?} is not on the node, and has not been pulled so far",
+                    image.value
+                ),
+            );
+            return Some((Some(found.at(image)), settings));
+        }
+        return Some((kubelet, settings));
     };
     let setting = match (found.fault, value) {
         (StartFault::PodImage, _) => named("image"),
