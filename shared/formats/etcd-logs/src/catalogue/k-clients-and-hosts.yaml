@@ -326,6 +326,7 @@ signatures:
       Diagnose the log of the container that exited.
     command: { shell: "kubectl -n kube-system logs --previous etcd-NODE | kubectl etcd-health logs -" }
     echo: true
+    over_when: [ready, kubelet]
     references:
       - "Kubernetes docs: pod lifecycle"
     texts:

@@ -124,3 +124,11 @@ fn a_missing_environment_file_counts_only_for_the_unit_of_etcd() {
     assert_eq!(cause(&diagnose(&log)), "unit-file-missing");
     assert!(read(log.replace("etcd", "nginx")).is_err());
 }
+
+#[test]
+fn the_back_off_after_a_start_error_ends_with_it() {
+    let log = samples("program-missing").remove(0)
+        + "E1122 07:32:28.000001 812 a.go:1] back-off 10s restarting failed container=etcd pod=etcd-cp1_kube-system(5f1c)\n";
+    assert_eq!(cause(&diagnose(&log)), "program-missing");
+    assert_eq!(cause(&diagnose(log + STARTED)), "");
+}
