@@ -56,7 +56,7 @@ const ROWS: &[Row] = &[
         name: "runtime-down",
         finding: "runtime-down",
         inject: "systemctl stop containerd",
-        names: &["containerd.sock"],
+        names: &["containerd is not running"],
         ..ROW
     },
     Row {

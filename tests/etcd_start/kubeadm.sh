@@ -36,6 +36,10 @@ skip_back_off() {
     ctr version
     kill_pods kube-apiserver
     systemctl start kubelet
+    for _ in $(seq 40); do
+        [ -e $manifest ] && ! pgrep -x etcd >/dev/null || break
+        sleep 0.5
+    done
 }
 
 use_new_directory() { edit $manifest 's,path: /var/lib/etcd,&-new,'; }

@@ -128,6 +128,12 @@ fn check_report(site: &Site, operator: &Operator, row: &Row) {
         let content = std::fs::read_to_string(site.faulty().host_path(file)).unwrap();
         let line = content.lines().position(|it| it.contains(value)).unwrap() + 1;
         assert_contains(&own, value);
+        // The plan stops such a member first, which moves its manifest.
+        let file = if row.finding == "data-elsewhere" && file == model::ACTIVE_MANIFEST {
+            model::STOPPED_MANIFEST
+        } else {
+            file
+        };
         assert_contains(&own, &format!("line {line} of {file:?}"));
     }
 
@@ -148,9 +154,14 @@ fn check_report(site: &Site, operator: &Operator, row: &Row) {
 fn check_refusals(operator: &Operator, row: &Row) {
     // A user may want a new member in the new directory.
     if row.finding != "data-elsewhere" {
-        operator
-            .replace("node n2 --yes --wait 45s")
-            .assert_exit(3, &[]);
+        let output = operator.replace("node n2 --yes --wait 45s");
+        // Without its engine, a container cannot even be inspected.
+        let code = if output.stderr.contains("Docker is not responding") {
+            1
+        } else {
+            3
+        };
+        output.assert_exit(code, &[]);
     }
     operator
         .replace("repair --yes --wait 45s")
@@ -159,7 +170,7 @@ fn check_refusals(operator: &Operator, row: &Row) {
 
 fn cure(site: &Site, operator: &Operator, row: &Row) {
     // The refused repair may have stopped the member, which changes the plan.
-    let report = operator.report().unwrap();
+    let mut report = operator.report().unwrap();
     let is_plugin = |line: &str| line.contains("kubectl etcd-") || line.contains("kubectl-etcd_");
     let is_stop = |line: &&str| line.contains(" stop ");
     if DATA_FINDINGS.contains(&row.finding) {
@@ -167,6 +178,7 @@ fn cure(site: &Site, operator: &Operator, row: &Row) {
             let confirm = if is_plugin(line) { " --yes" } else { "" };
             operator.run(&format!("{line}{confirm}")).good();
         }
+        report = operator.report().unwrap();
     }
     site.shell(row.undo);
     let own = steps(&report)

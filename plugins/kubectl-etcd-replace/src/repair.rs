@@ -127,6 +127,9 @@ impl Repair {
                     replace_first_step(&mut assessment.plan, StepKind::Decision, remedy);
                     return self.stop(&assessment);
                 }
+                // The members have started by themselves since the check.
+                Ok(Performed::Refused(refusals))
+                    if refusals.iter().all(|it| it.id == RefusalId::HasQuorum) => {}
                 Ok(Performed::Refused(refusals)) => {
                     let (kind, remedy) = step_after(&refusals, Command::run(operation, &flags));
                     if kind != StepKind::Automatic {

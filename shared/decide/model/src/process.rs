@@ -144,6 +144,12 @@ impl ProcessObservation {
             && self.started_at.is_some_and(is_recent)
     }
 
+    /// Whether its restarts can be crashes of etcd on its own data.
+    pub fn may_be_crashing(&self) -> bool {
+        let chain = &self.setup.start_chain;
+        chain.breaks.is_empty() && chain.other_data.is_empty() && self.restart_count != Some(0)
+    }
+
     /// Whether this is a pod, or a container that a kubelet created for one.
     pub fn is_kubelet_managed(&self) -> bool {
         self.kind == ProcessKind::Pod

@@ -60,6 +60,14 @@ pub(crate) fn status_word(observed: &MemberObservation, assessed: &MemberAssessm
     match (&assessed.health, process_state(observed)) {
         (MemberHealth::Healthy, _) => Style::Good.paint("healthy"),
         (MemberHealth::Unknown { .. }, _) => Style::Warning.paint("UNKNOWN"),
+        (_, Some(ProcessState::Restarting))
+            if observed
+                .process
+                .iter()
+                .any(|it| !it.setup.start_chain.breaks.is_empty()) =>
+        {
+            Style::Bad.paint("NOT STARTED")
+        }
         (_, Some(ProcessState::Restarting)) => Style::Bad.paint("CRASH LOOP"),
         (_, Some(ProcessState::Exited)) => Style::Bad.paint("STOPPED"),
         (_, Some(ProcessState::Paused)) => Style::Bad.paint("PAUSED"),

@@ -198,11 +198,7 @@ pub(crate) fn listens_only_on_loopback(member: &MemberObservation) -> bool {
 /// Says why the member is known not to run. That makes it unhealthy, regardless of the network.
 fn why_not_running(member: &MemberObservation) -> Option<&'static str> {
     let is_unstarted = member.listed.as_ref().is_some_and(|it| !it.is_started());
-    let has_no_starts = member.process.as_ref().is_some_and(|it| {
-        !it.setup.start_chain.breaks.is_empty()
-            || !it.setup.start_chain.other_data.is_empty()
-            || it.restart_count == Some(0)
-    });
+    let has_no_starts = member.process.iter().any(|it| !it.may_be_crashing());
     match member.process.as_ref().map(|process| process.state) {
         Some(ProcessState::Restarting) if has_no_starts => Some("is not running"),
         Some(ProcessState::Paused) => Some("its process is paused"),

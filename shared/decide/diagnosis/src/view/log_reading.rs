@@ -29,15 +29,19 @@ pub struct LogReading {
 }
 
 impl LogReading {
-    /// Returns `None` if the process has no log, or the log is not etcd's.
+    /// Returns `None` if the process has no log, or the log is not etcd's or not about its present data.
     pub(crate) fn from_member(member: &MemberObservation) -> Option<Self> {
         let tail = member.process.as_ref()?.log.value()?;
         let catalogue = etcd_logs::catalogue().ok()?;
         let lines = tail.lines.iter().map(String::as_str);
         let scan = catalogue.scan(lines).ok()?;
+        let diagnosis = catalogue.diagnose(&scan);
+        if ran_on_other_data(member, &diagnosis) == Some(true) {
+            return None;
+        }
         Some(Self {
             source: tail.source.clone(),
-            diagnosis: catalogue.diagnose(&scan),
+            diagnosis,
             voter_count: scan.voters.len(),
         })
     }
@@ -67,6 +71,37 @@ impl LogReading {
             self.source.clone()
         }
     }
+}
+
+/// Whether the member's files contradict its last error, as after its disk was mounted again.
+fn ran_on_other_data(member: &MemberObservation, diagnosis: &LogDiagnosis) -> Option<bool> {
+    let (cause, storage) = (
+        diagnosis.cause.as_ref()?,
+        member.process.as_ref()?.host.as_ref()?.storage.as_ref()?,
+    );
+    let raft = storage
+        .raft
+        .as_ref()
+        .filter(|raft| raft.is_database_read && raft.is_in_leader_log == Some(true))?;
+    Some(match cause.id.as_str() {
+        "already-bootstrapped" => raft.log == model::LogContent::Used,
+        "raft-tocommit" => {
+            let logged: u64 = cause
+                .last
+                .text
+                .split_once("lastIndex(")?
+                .1
+                .split(')')
+                .next()?
+                .parse()
+                .ok()?;
+            logged < raft.last_committed?.index
+        }
+        "cluster-id-mismatch" => {
+            *diagnosis.identity.cluster_id.as_ref()? != storage.identity?.cluster.to_string()
+        }
+        _ => false,
+    })
 }
 
 /// Returns a finding's catalogue entry, or `None` for an unknown fatal error.

@@ -60,7 +60,14 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let subject = member.map_or(Subject::Node { name }, MemberView::subject);
         let mut faults = Vec::from_iter(extra_manifests(view, folder, subject.clone()));
         // On kops, the files named after etcd run etcd-manager, so they are not reported as invalid.
-        if view.observation.distribution() != Some(Distribution::Kops) {
+        let mut breaks = view.presumed_members().filter_map(MemberView::start_break);
+        let is_reported = breaks.any(|found| {
+            folder
+                .files
+                .iter()
+                .any(|file| file.problem.as_ref() == Some(&found.message))
+        });
+        if view.observation.distribution() != Some(Distribution::Kops) && !is_reported {
             faults.extend(invalid_manifests(folder, &subject));
         }
         for mut finding in faults {

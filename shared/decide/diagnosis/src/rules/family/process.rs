@@ -329,7 +329,9 @@ fn state_finding(
         "it has exited, and no further start was seen".clone_into(&mut finding.cause);
     }
     if process.state == ProcessState::Created && process.kind == ProcessKind::Pod {
-        finding = finding.with_title("the kubelet has not started etcd");
+        finding = finding
+            .with_title("the kubelet has not started etcd")
+            .with_remedy("Start the member, unless the kubelet is about to.");
     }
     if let Some((title, cause)) = kill(process) {
         finding = finding.with_title(title);

@@ -22,6 +22,7 @@ mod quorum;
 mod reachability;
 mod restarts;
 mod slowness;
+mod start_chain;
 mod starts;
 pub(super) mod steps;
 mod two_faults;

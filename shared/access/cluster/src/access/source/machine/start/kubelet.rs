@@ -16,6 +16,8 @@ pub(super) const STARTED: &str = "Started kubelet";
 /// The lines with which a kubelet exits, or with which systemd fails to run it.
 const EXITS: &str = "command failed|Failed to (run|load|parse|validate) kubelet|Failed to start \
                      (ContainerManager|cAdvisor)|Failed to listen|Failed at step|^F[0-9]{4} |^Error: ";
+/// This line says what is wrong with the certificate. The exit after it names only a missing fallback.
+const CERTIFICATE: &str = "existing bootstrap client";
 const CONFIG: &str = "/var/lib/kubelet/config.yaml";
 const FLAG_FILES: [&str; 6] = [
     CONFIG,
@@ -28,7 +30,7 @@ const FLAG_FILES: [&str; 6] = [
 
 /// Returns the first fault of the kubelet or its runtime. An etcd that still runs does not show them.
 pub async fn kubelet_break(machine: &dyn Machine) -> Option<Break> {
-    let pattern = format!("{EXITS}|{STARTED}");
+    let pattern = format!("{EXITS}|{STARTED}|{CERTIFICATE}");
     let (command, log, runtime) = tokio::join!(
         command_line(machine),
         log_lines(machine, "kubelet", LOG_FILE, &pattern),
@@ -36,8 +38,16 @@ pub async fn kubelet_break(machine: &dyn Machine) -> Option<Break> {
     );
     let command = command.ok()?;
     // A kubelet that keeps failing can have a process at any moment, so its log decides.
+    let (certificates, log): (Vec<_>, Vec<_>) =
+        log.iter().partition(|line| line.contains(CERTIFICATE));
     if let Some(line) = log.last().filter(|line| !line.contains(STARTED)) {
-        let (found, value) = recognize(SOURCE, line, StartFault::KubeletDown);
+        let (mut found, value) = recognize(SOURCE, line, StartFault::KubeletDown);
+        if let Some(line) = certificates
+            .last()
+            .filter(|_| found.fault == StartFault::KubeletCertificate)
+        {
+            found.message = recognize(SOURCE, line, found.fault).0.message;
+        }
         if runtime.is_some()
             && matches!(
                 found.fault,

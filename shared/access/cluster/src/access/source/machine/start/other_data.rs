@@ -4,6 +4,7 @@
 
 use std::path::Path;
 
+use etcd_files::{DatabaseState, read_database_state};
 use futures_util::future::join_all;
 use machine::Machine;
 use model::{
@@ -22,8 +23,6 @@ const SEARCH: &str = r#"own=$1 log=$2 since=$3
 if ls "$log"/*.wal >&2; then
     [ -e "$log/0000000000000000-0000000000000000.wal" ] || exit
     ! ls "$own"/member/snap/0000000000000001-*.snap >&2 || exit
-else
-    [ -z "$(find "$own/member/snap/db" -size +64k)" ] || exit
 fi
 for d in "${own%/*}" "${own%/*}"/* "$own"/* /var/lib/etcd /var/lib/etcd/* /var/lib/rancher/*/server/db/etcd "$@"; do
     db=$d/member/snap/db
@@ -73,6 +72,10 @@ pub(super) async fn find(
     let mut arguments = vec![own.as_str(), &log, &since];
     arguments.extend(mounts(context).into_iter().map(|(source, _)| source));
     let paths = directories(machine, &arguments).await;
+    // A database without its log is damaged data, and not a new directory.
+    if !paths.is_empty() && !machine.exists(&log).await && has_members(machine, &own).await {
+        return Vec::new();
+    }
     let peer_urls = &process.config.urls("initial-advertise-peer-urls");
     let read = |path: String| async move {
         let (identity, entry, raft) = stored_member(machine, &path).await?;
@@ -100,6 +103,14 @@ pub(super) async fn find(
         .into_iter()
         .flatten()
         .collect()
+}
+
+async fn has_members(machine: &dyn Machine, data_dir: &str) -> bool {
+    let path = &format!("{data_dir}/member/snap/db");
+    let state = read_database_state(|offset, bytes| async move {
+        machine.read_range(path, offset, bytes).await.ok()
+    });
+    matches!(state.await, Some(DatabaseState::Readable { members, .. }) if !members.is_empty())
 }
 
 fn mounts(context: &ProcessContext) -> Vec<(&str, &str)> {

@@ -45,6 +45,23 @@ pub(super) async fn examine(
         return Some((None, settings));
     }
     let mut broken = current_fault(machine, &unit, &settings).await;
+    // Only the journal says which setting is bad.
+    if let Some(found) = broken
+        .as_mut()
+        .filter(|_| unit.get("LoadState") == "bad-setting")
+    {
+        let mut journal = process
+            .log
+            .value()
+            .into_iter()
+            .flat_map(|log| log.lines.iter().rev());
+        let reason = journal.find(|line| {
+            line.contains("Refusing") || unit.files().any(|path| line.contains(&format!("{path}:")))
+        });
+        if let Some((_, reason)) = reason.and_then(|line| line.split_once("]: ")) {
+            found.message = etcd_logs::sanitize(reason);
+        }
+    }
     if broken.is_none() && !unit.has_drop_in(GUARD_DROP_IN) && unit.get("MainPID") == "0" {
         broken = last_attempt(machine, &unit, &files, process)
             .await

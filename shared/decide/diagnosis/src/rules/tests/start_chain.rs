@@ -1,0 +1,104 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Tests what follows from a broken start, and from data in another directory.
+
+use model::{
+    Break, Observation, OtherData, ProbeErrorKind, ProcessState, Setting, StartChain, StartFault,
+    WalIdentity,
+};
+use planner::RefusalId;
+
+use crate::blockers::{Candidate, would_fail};
+use crate::rules::assess;
+use crate::testing::*;
+use crate::view::ClusterView;
+
+fn chain(observation: &mut Observation, member: usize) -> &mut StartChain {
+    &mut nodes::process(observation, member).setup.start_chain
+}
+
+#[test]
+fn a_broken_link_outranks_the_log_and_blocks_every_operation() {
+    for (fault, id) in [
+        (StartFault::KubeletSwap, "kubelet-swap"),
+        (StartFault::PodImage, "pod-image"),
+        (StartFault::DataNotMounted, "data-not-mounted"),
+    ] {
+        let mut observation = nodes::cluster_over_ssh(3, None);
+        crash_loop(member_mut(&mut observation, 2), &[nodes::CORRUPT_DB_PANIC]);
+        chain(&mut observation, 1).settings = vec![Setting::new("image", "right", None)];
+        chain(&mut observation, 2).breaks =
+            vec![Break::new(fault, "node", "failed").at(Setting::new("image", "wrong", None))];
+        let view = ClusterView::new(&observation);
+        let member = &view.members[1];
+        let replace = Candidate::new(view.clone(), member.target())
+            .blockers()
+            .pop();
+        for refusal in [
+            replace,
+            would_fail(&view, member),
+            view.start_refusal(member),
+        ] {
+            assert_eq!(
+                refusal.map(|it| (it.id, it.override_flag)),
+                Some((RefusalId::CannotStart, None))
+            );
+        }
+        let report = assess(observation);
+        assert_eq!(report.findings[0].id, id);
+        assert_eq!(report.findings[0].evidence[1].text, "image \"right\"");
+        assert_lacks(&format!("{:?}", report.plan), "replace node");
+    }
+}
+
+#[test]
+fn only_a_longer_history_beside_a_new_one_is_an_alarm() {
+    for (revision, other_index, is_alarm) in [(2, 900, true), (2, 5, false), (800, 900, false)] {
+        let mut observation = nodes::cluster_over_ssh(1, None);
+        let mut own = status(1);
+        (own.raft_index, own.raft_applied_index, own.header.revision) = (6, 6, revision);
+        member_mut(&mut observation, 1).status = answered(own);
+        chain(&mut observation, 1).other_data = vec![OtherData {
+            path: "/old".to_owned(),
+            identity: WalIdentity {
+                member: id(1),
+                cluster: CLUSTER,
+            },
+            commit_index: other_index,
+            bytes: 0,
+            modified: now(),
+            correction: None,
+        }];
+        assert_eq!(findings(observation)[0].id == "data-elsewhere", is_alarm);
+    }
+}
+
+#[test]
+fn an_error_about_missing_data_ends_when_the_data_is_back() {
+    let mut observation = nodes::cluster_over_ssh(3, None);
+    crash_loop(
+        member_mut(&mut observation, 2),
+        &[
+            "2026-11-22 07:32:27.101112 C | etcdmain: member a100000000000002 has already been \
+           bootstrapped",
+        ],
+    );
+    nodes::process(&mut observation, 2).state = ProcessState::Exited;
+    assert_eq!(findings(observation.clone())[0].id, "already-bootstrapped");
+    nodes::set_sound_files(&mut observation, 2);
+    assert_eq!(findings(observation)[0].id, "process-exited");
+}
+
+#[test]
+fn a_node_that_was_reached_is_not_offered_as_destroyed() {
+    for reached in [vec![], vec!["10.0.0.2".to_owned()]] {
+        let mut observation = nodes::cluster_over_ssh(3, None);
+        fail_all_probes(member_mut(&mut observation, 2), ProbeErrorKind::Refused);
+        member_mut(&mut observation, 2).process = None;
+        observation.access.reached_nodes.clone_from(&reached);
+        assert_eq!(
+            format!("{:?}", assess(observation).plan).contains("--destroyed"),
+            reached.is_empty()
+        );
+    }
+}
