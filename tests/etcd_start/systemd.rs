@@ -69,6 +69,15 @@ const ROWS: &[Row] = &[
         clean: "rm -rf /var/lib/etcd-new",
         ..ROW
     },
+    Row {
+        name: "conflict",
+        finding: "unit-blocked",
+        inject: r"printf '[Unit]\nDefaultDependencies=no\nConflicts=etcd.service\n[Service]\nExecStart=/usr/bin/sleep 900\n' >${unit%/*}/legacy.service
+            systemctl daemon-reload; systemctl start legacy; exit",
+        names: &["legacy.service"],
+        undo: "systemctl stop legacy",
+        ..ROW
+    },
     NOT_MOUNTED,
 ];
 
@@ -85,4 +94,37 @@ fn three_members() {
 #[test]
 fn one_member() {
     run("start-s1", ROWS, |name| site(name, 1));
+}
+
+#[test]
+fn a_running_member_that_would_not_come_back_is_left_alone() {
+    let site = site("start-running", 3);
+    let operator = &site.operators[0];
+    let ids = site.cluster.member_ids();
+    for (script, cause) in [
+        (
+            "edit $unit '/^ExecStart=/i WorkingDirectory=/missing'",
+            "\"/missing\" does not exist",
+        ),
+        (
+            "restore $unit; ln -s /var/lib/etcd /var/link; echo 'tmpfs /var/link tmpfs' >/etc/fstab",
+            "nothing is mounted at \"/var/link\"",
+        ),
+        (
+            "echo 'tmpfs /var/lib/etcd tmpfs' >/etc/fstab; cp -a /var/lib/etcd /var/disk; mount --bind \
+             /var/disk /var/lib/etcd",
+            "mounted while etcd was running",
+        ),
+    ] {
+        site.shell(&format!("{script}; systemctl daemon-reload"));
+        for command in ["restart n2 --yes", "node n2 --yes --even-if-healthy"] {
+            operator
+                .replace(command)
+                .assert_exit(3, &["(cannot-start)", cause]);
+        }
+    }
+    let report = operator.report().unwrap();
+    assert_eq!(report["findings"][0]["id"], "data-hidden");
+    assert_eq!(report["quorum"]["healthy_voters"], 3);
+    assert_eq!(site.cluster.member_ids(), ids);
 }

@@ -10,7 +10,7 @@ use engine::{
     Context, Environment, Failure, Kind, Operation, Report, Step, StepId, StepText, Steps, Summary,
 };
 use member_manager::view::RuntimeState;
-use model::{Observation, ProcessKind};
+use model::{DataHome, Observation, ProcessKind};
 use planner::{Activity, Refusal, RefusalId};
 use serde_json::json;
 
@@ -87,6 +87,17 @@ impl Stop {
         }
     }
 
+    /// Whether the member's pod keeps data inside itself, while its earlier data is on the node.
+    fn discards_new_data(&self) -> bool {
+        let view = ClusterView::new(&self.observation);
+        nodes::named_member(&view, &self.context.run().named).is_ok_and(|member| {
+            view.data_elsewhere(member).is_some()
+                && member.observed.process.as_ref().is_some_and(|it| {
+                    it.is_kubelet_managed() && it.setup.start_chain.data_home == DataHome::Container
+                })
+        })
+    }
+
     /// Refuses unless the member may be stopped, and returns its node.
     async fn check(&self) -> Result<ReachedNode, Failure> {
         let (context, view) = (&self.context, ClusterView::new(&self.observation));
@@ -122,10 +133,12 @@ impl Stop {
         }
         let refusal = view.stop_refusal(nodes::named_member(&view, &name)?);
         refusal.map_or(Ok(()), engine::refuse)?;
-        let obstacles = node_view
-            .obstacles
-            .iter()
-            .filter(|it| OBSTACLES.contains(&it.refusal));
+        // Data that has no path on the node ends with its pod. Only a longer history elsewhere makes up for it.
+        let would_lose_data = node_view.data.data_dir.is_empty() && !self.discards_new_data();
+        let obstacles = node_view.obstacles.iter().filter(|it| {
+            OBSTACLES.contains(&it.refusal)
+                || (would_lose_data && it.refusal == RefusalId::DataMountPoint)
+        });
         let refusals = obstacles.map(obstacle_refusal).collect();
         Failure::check_refusals(context.options.mark_overridden(refusals))?;
         Ok(node)
@@ -186,11 +199,15 @@ impl Operation for Stop {
 
     fn summary(&self) -> Summary {
         let name = self.context.run().member;
+        let snapshot = match self.discards_new_data() {
+            true => "none; the new data inside the pod is deleted with it",
+            false => "none, because no data is changed",
+        };
         Summary {
             schema: "kubectl-etcd/stop-plan/v1",
             cluster_id: ClusterView::new(&self.observation).answering_cluster(),
             title: String::from_iter(self.refusals.is_empty().then(|| format!("stop {name}"))),
-            facts: vec![("snapshot", "none, because no data is changed".to_owned())],
+            facts: vec![("snapshot", snapshot.to_owned())],
             details: json!({ "member": name }),
             confirmation: name,
             refusals: self.refusals.clone(),
@@ -222,7 +239,11 @@ impl Operation for Stop {
         let context = &self.context;
         let mut report = Report::new(context, "kubectl-etcd/stop-report/v1", Outcome::Stopped);
         report.subject = context.run().member;
-        "its process has ended, and its data is unchanged".clone_into(&mut report.result);
+        let result = match self.discards_new_data() {
+            true => "its pod has ended, and its earlier data on the node is unchanged",
+            false => "its process has ended, and its data is unchanged",
+        };
+        result.clone_into(&mut report.result);
         report.details = json!({ "member": report.subject });
         if context.options.choices.repair.is_none() {
             report.next.push(format!(

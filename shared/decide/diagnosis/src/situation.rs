@@ -158,7 +158,11 @@ impl ClusterView<'_> {
     /// Says in one sentence how to correct the settings that forbid a start.
     pub(crate) fn settings_repair(&self, member: &MemberView<'_>) -> Option<String> {
         let safety = self.start_safety(member);
-        if let Some(Doubt::Settings(why)) = safety.doubt() {
+        // systemd always wants to reload a unit that it could not load.
+        let is_invalid = member
+            .start_break()
+            .is_some_and(|found| found.fault == model::StartFault::UnitInvalid);
+        if let Some(Doubt::Settings(why)) = safety.doubt().filter(|_| !is_invalid) {
             return Some(format!(
                 "Remove what must not take effect from the settings of {}, such as force-new-cluster, \
                  and only then run `systemctl daemon-reload`, because they were not checked: {why}.",

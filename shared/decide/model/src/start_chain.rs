@@ -53,6 +53,7 @@ pub enum StartFault {
     ProgramMissing,
     PodCannotStart,
     DataNotMounted,
+    DataHidden,
     StartFailed,
 }
 
@@ -116,7 +117,7 @@ impl StartFault {
             | KubeletFlag | KubeletCertificate | KubeletPodPath | PodRejected => Link::Supervisor,
             RuntimeDown | PauseImage => Link::Runtime,
             PodImage | ProgramMissing => Link::Program,
-            PodCannotStart | DataNotMounted => Link::Mounts,
+            PodCannotStart | DataNotMounted | DataHidden => Link::Mounts,
             StartFailed => Link::Process,
         }
     }

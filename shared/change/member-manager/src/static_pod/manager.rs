@@ -110,7 +110,7 @@ impl MemberManager for StaticPodNode {
         let (manifests, host_paths) = self.manifests_and_paths().await?;
         self.deactivate_manifest(&manifests).await?;
         self.observer.stop(&manifests.api_servers).await;
-        self.wait_until_stopped(&host_paths.data).await?;
+        self.wait_until_stopped(Some(&host_paths.data)).await?;
         data::lock_database(self.runner.as_ref(), &host_paths.data).await
     }
 
@@ -215,10 +215,14 @@ impl MemberManager for StaticPodNode {
     }
 
     async fn halt(&self) -> Result<(), NodeError> {
-        let (manifests, host_paths) = self.manifests_and_paths().await?;
+        let manifests = self.manifests().await?;
+        let data = match self.template(&manifests)?.host_paths() {
+            Ok(paths) => Some(self.mount_paths(paths).await?.data),
+            Err(_) => None,
+        };
         self.deactivate_manifest(&manifests).await?;
         self.observer.kill(&manifests.api_servers).await;
-        self.wait_until_stopped(&host_paths.data).await
+        self.wait_until_stopped(data.as_ref()).await
     }
 
     async fn restart(&self) -> Result<(), NodeError> {
@@ -357,14 +361,16 @@ impl StaticPodNode {
 
     /// Waits until the pod is gone, and then up to `UNLOCK_DEADLINE` for etcd to unlock the database. If this
     /// tool holds the lock, etcd has already released it.
-    async fn wait_until_stopped(&self, paths: &DataPaths) -> Result<(), NodeError> {
+    async fn wait_until_stopped(&self, paths: Option<&DataPaths>) -> Result<(), NodeError> {
         let began = Instant::now();
         let mut gone_since = None;
-        let database = paths.database();
         while began.elapsed() < STOP_DEADLINE {
             if self.observer.pod().await?.is_some() {
                 gone_since = None;
             } else {
+                let Some(database) = paths.map(DataPaths::database) else {
+                    return Ok(());
+                };
                 let since: &mut Instant = gone_since.get_or_insert_with(Instant::now);
                 let may_be_exiting = since.elapsed() < UNLOCK_DEADLINE;
                 if !may_be_exiting

@@ -84,7 +84,12 @@ fn ran_on_other_data(member: &MemberObservation, diagnosis: &LogDiagnosis) -> Op
         .as_ref()
         .filter(|raft| raft.is_database_read && raft.is_in_leader_log == Some(true))?;
     Some(match cause.id.as_str() {
-        "already-bootstrapped" => raft.log == model::LogContent::Used,
+        // etcd asks its peers to let it join only if it finds no log.
+        "already-bootstrapped"
+        | "count-unequal"
+        | "peerurl-nomatch"
+        | "fetch-cluster"
+        | "incompatible" => raft.log == model::LogContent::Used,
         "raft-tocommit" => {
             let logged: u64 = cause
                 .last

@@ -23,17 +23,20 @@ impl<'a> MemberView<'a> {
             .filter(|_| !self.observed.answered()))
     }
 
+    /// Returns the fault if etcd does not use the file system that is configured for its data.
     pub(crate) fn missing_mount(&self) -> Option<&'a Break> {
-        self.start_chain()?
-            .breaks
-            .iter()
-            .find(|found| found.fault == StartFault::DataNotMounted)
+        self.start_chain()?.breaks.iter().find(|found| {
+            matches!(
+                found.fault,
+                StartFault::DataNotMounted | StartFault::DataHidden
+            )
+        })
     }
 }
 
 impl ClusterView<'_> {
     /// Returns another directory that has a longer history of this member than its own.
-    pub(crate) fn data_elsewhere<'m>(&self, member: &MemberView<'m>) -> Option<&'m OtherData> {
+    pub fn data_elsewhere<'m>(&self, member: &MemberView<'m>) -> Option<&'m OtherData> {
         let (chain, status) = (member.start_chain()?, member.observed.status.value());
         let own_index = match status {
             // Each raft entry adds at most one revision, so this data was restored.

@@ -25,7 +25,8 @@ const EXTRA_MANIFEST: Rule = Rule {
     authority: "Kubernetes (kubelet reads every file that does not begin with a dot)",
     meaning: "The kubelet runs every file there, including a copy such as etcd.yaml.backup.",
     need: Need::NodeRepair,
-    remedy: "Move the copy out of that directory. Renaming it is not enough.",
+    remedy: "Compare the data paths in the files, because etcd may be using those of the copy. Then \
+             move the copy out of that directory; renaming it is not enough.",
     reference: "https://github.com/kubernetes/kubeadm/issues/2823",
 };
 pub(super) const INVALID_MANIFEST: Rule = Rule {
@@ -149,7 +150,10 @@ fn extra_manifests(
         let command = format!("mv --no-clobber {file} {}", quote(&format!("{parent}/")));
         view.commands().on_node(folder.node.as_deref(), &command)
     };
-    let cause = format!("the kubelet also runs {}", copies.join(", "));
+    let cause = format!(
+        "the kubelet may run {} instead of etcd.yaml",
+        copies.join(", ")
+    );
     let finding = EXTRA_MANIFEST
         .finding(subject, cause)
         .with_evidence(&folder.path, names.join(", "))

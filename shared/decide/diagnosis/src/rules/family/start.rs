@@ -20,6 +20,7 @@ pub(crate) const FAMILY: Family = Family {
     check,
 };
 pub(crate) const RANK: u8 = FAILED.rank;
+const ONLY_THERE: &str = "any writes that are only there";
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in view.presumed_members() {
@@ -83,7 +84,7 @@ fn location(setting: &Setting) -> String {
 
 fn broken_link(view: &ClusterView<'_>, member: &MemberView<'_>, found: &Break) -> Finding {
     let cause = match (&found.setting, found.fault, found.basis) {
-        (Some(setting), StartFault::DataNotMounted, _) => format!(
+        (Some(setting), StartFault::DataNotMounted | StartFault::DataHidden, _) => format!(
             "{} has a file system for its data directory",
             location(setting)
         ),
@@ -95,8 +96,8 @@ fn broken_link(view: &ClusterView<'_>, member: &MemberView<'_>, found: &Break) -
         .with_rank(RANK)
         .with_evidence(&found.source, &found.message)
         .with_remedy(repair_of_break(found));
-    if found.fault == StartFault::DataNotMounted && !view.is_failing(member) {
-        return runs_below_mount(view, member, finding);
+    if member.missing_mount().is_some() && !view.is_failing(member) {
+        return runs_below_mount(view, member, found, finding);
     }
     for peer in &view.members {
         let mut settings = peer
@@ -156,24 +157,23 @@ fn reload(member: &MemberView<'_>) -> Option<String> {
 fn runs_below_mount(
     view: &ClusterView<'_>,
     member: &MemberView<'_>,
+    found: &Break,
     mut finding: Finding,
 ) -> Finding {
     finding.cause += ", but etcd runs on the disk below it";
-    if member.answers_as_listed && view.quorum.voters > 1 {
-        let text = "Do not mount it, because that would hide the data in use, and check that the \
-                    cluster has your data. Then move the data to that disk while the member is stopped, \
-                    or remove the outdated entry.";
-        return finding
-            .needing(Need::Attention)
-            .with_rank(rank::INDEPENDENT)
-            .with_remedy(text);
-    }
+    let stay = match found.fault {
+        StartFault::DataHidden => {
+            "If that disk is no longer in use, unmount it and remove its entry."
+        }
+        _ => "If that disk is no longer in use, remove its entry.",
+    };
+
     offer_stop(
         view,
         member,
         finding,
-        "If your data is on that disk, stop the member, and then check again before you mount it.",
-        "If that disk is no longer in use, remove its entry.",
+        "To use the data on that disk, stop etcd, and then check again before you change a mount.",
+        stay,
     )
 }
 
@@ -185,20 +185,44 @@ fn offer_stop(
     go_back: &str,
     stay: &str,
 ) -> Finding {
-    let stop = view
-        .stop_command(member)
-        .into_iter()
-        .chain([view.commands().health_command()]);
+    let is_misplaced = |peer: &&MemberView<'_>| {
+        peer.missing_mount().is_some() || view.data_elsewhere(peer).is_some()
+    };
+    let (misplaced, in_place): (Vec<_>, Vec<_>) = view
+        .voters()
+        .filter(|peer| peer.answers_as_listed)
+        .partition(is_misplaced);
+    // A new history is left by all of its members together. Any other cluster must keep its quorum.
+    let is_new_history = member.answers_as_listed
+        && (in_place.is_empty()
+            || (!view.data_is_equal() && misplaced.len() >= view.quorum.quorum));
+    let is_next = view.quorum.tolerance > 0
+        && misplaced
+            .first()
+            .is_none_or(|first| first.id() == member.id());
+    if member.health.is_healthy() && !is_new_history && !is_next {
+        let text = "Repair the other members before you stop this one or change its mounts.";
+        return finding
+            .needing(Need::Attention)
+            .with_rank(rank::INDEPENDENT)
+            .with_remedy(text);
+    }
+    let stopped = if is_new_history {
+        misplaced
+    } else {
+        vec![member]
+    };
+    let stops = stopped.iter().filter_map(|peer| view.stop_command(peer));
+    let mut go_back = Choice::new(go_back, stops.chain([view.commands().health_command()]));
+    if is_new_history || !member.answers_as_listed {
+        go_back = go_back.with_loss("the writes that were accepted without that data");
+    }
     finding
         .with_severity(Severity::Critical)
         .needing(Need::DataChoice)
         .with_remedy("Choose which data to keep, because the writes cannot be merged.")
-        .with_effects(view.effects(Effect::Stop, [member]))
-        .with_choices([
-            Choice::new(go_back, stop)
-                .with_loss("the writes that it has accepted without that data"),
-            Choice::new(stay, []),
-        ])
+        .with_effects(view.effects(Effect::Stop, stopped))
+        .with_choices([go_back, Choice::new(stay, []).with_loss(ONLY_THERE)])
 }
 
 fn elsewhere(view: &ClusterView<'_>, member: &MemberView<'_>, other: &OtherData) -> Finding {
@@ -252,13 +276,16 @@ fn elsewhere(view: &ClusterView<'_>, member: &MemberView<'_>, other: &OtherData)
         }
         None => format!("make its definition use {path:?}"),
     };
-    let retire = format!("If that data is outdated, rename `member` in {path:?}.");
+    let mut retire = format!("If that data is outdated, rename `member` in {path:?}.");
+    if not_on_volume(view, member).is_some() {
+        retire += " Save a snapshot first, because the new data is deleted with its container.";
+    }
     if !view.is_failing(member) {
         return offer_stop(
             view,
             member,
             finding,
-            &format!("Stop the member, and then {change}."),
+            &format!("Stop etcd, and then {change} on {}.", member.label()),
             &retire,
         );
     }
@@ -273,7 +300,10 @@ fn elsewhere(view: &ClusterView<'_>, member: &MemberView<'_>, other: &OtherData)
         .with_remedy(format!(
             "Decide whether to use {path:?} again, and then check whether the member may start."
         ))
-        .with_choices([go_back, Choice::new(retire, [health])])
+        .with_choices([
+            go_back.with_loss("any later writes that no peer has, if it is only a copy"),
+            Choice::new(retire, [health]).with_loss(ONLY_THERE),
+        ])
 }
 
 fn not_on_volume(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
@@ -305,7 +335,10 @@ impl ClusterView<'_> {
 
     /// Refuses any operation that needs to start this member. Evidence that may be outdated can be overridden.
     pub fn start_chain_refusal(&self, member: &MemberView<'_>) -> Option<Refusal> {
-        let found = member.start_break()?;
+        // A member that still runs would not come back.
+        let found = member
+            .start_break()
+            .or(member.start_chain()?.breaks.first())?;
         let id = match found.basis {
             Basis::Current => RefusalId::CannotStart,
             Basis::LastAttempt => RefusalId::WouldFail,

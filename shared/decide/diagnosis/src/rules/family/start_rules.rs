@@ -24,6 +24,7 @@ pub(super) const RULES: &[Rule] = &[
     PAUSE_IMAGE,
     PROGRAM_MISSING,
     NOT_MOUNTED,
+    HIDDEN,
     ELSEWHERE,
     NOT_ON_VOLUME,
     FAILED,
@@ -54,19 +55,20 @@ const UNIT_INVALID: Rule = Rule {
 
 const FILE_MISSING: Rule = Rule {
     id: "unit-file-missing",
-    title: "a file that the unit needs is missing",
+    title: "a file or directory that the unit needs is missing",
     condition: "its EnvironmentFile, WorkingDirectory or --config-file does not exist",
     meaning: "The start fails before etcd opens its data.",
-    remedy: "Put the file back, or correct its path.",
+    remedy: "Put it back, or correct its path.",
     ..FAILED
 };
 
 const UNIT_BLOCKED: Rule = Rule {
     id: "unit-blocked",
-    title: "a condition or a dependency of the unit failed",
-    condition: "systemd skipped the last start for that reason",
+    title: "a condition, a dependency or a conflict blocks the unit",
+    condition: "systemd skipped the last start for that reason, or a conflicting unit is active",
     meaning: "systemd does not retry such a start.",
-    remedy: "Provide what the unit requires, or remove the requirement.",
+    remedy: "Provide what the unit requires or stop what conflicts with it, or else remove that \
+             setting.",
     ..FAILED
 };
 
@@ -140,7 +142,7 @@ const RUNTIME_DOWN: Rule = Rule {
     title: "the container runtime is down",
     condition: "no runtime runs, or it does not answer the kubelet or this check",
     meaning: "No container can start on the node.",
-    remedy: "Correct any error that the runtime reports, and then restart it.",
+    remedy: "Correct any error or setting that the finding names, and then restart the runtime.",
     ..FAILED
 };
 
@@ -159,7 +161,8 @@ const PROGRAM_MISSING: Rule = Rule {
     title: "the program to start is missing or not executable",
     condition: "the runtime reports that, or the file that ExecStart names is unusable",
     meaning: "etcd has not run, so its log shows nothing about this.",
-    remedy: "Correct the command, or install the etcd version that the member last ran.",
+    remedy: "Make the file executable, correct the command, or install the etcd version that the member \
+             last ran.",
     ..FAILED
 };
 
@@ -173,6 +176,17 @@ pub(super) const NOT_MOUNTED: Rule = Rule {
              instead.",
     need: Need::DataAccess,
     ..FAILED
+};
+
+const HIDDEN: Rule = Rule {
+    id: "data-hidden",
+    title: "the data disk was mounted while etcd was running",
+    condition: "a configured mount is active, but etcd has another file open under the name of its \
+                database",
+    meaning: "etcd still writes below the mount point. Its next start uses the data on the mounted \
+              disk.",
+    remedy: "Save a snapshot, and stop the member before you decide which data it should use.",
+    ..NOT_MOUNTED
 };
 
 pub(super) const ELSEWHERE: Rule = Rule {
@@ -221,6 +235,7 @@ pub(super) fn rule(fault: StartFault) -> &'static Rule {
         StartFault::PodImage => &pods::IMAGE_PULL_FAILED,
         StartFault::PodCannotStart => &pods::CANNOT_START,
         StartFault::DataNotMounted => &NOT_MOUNTED,
+        StartFault::DataHidden => &HIDDEN,
         StartFault::StartFailed => &FAILED,
     }
 }

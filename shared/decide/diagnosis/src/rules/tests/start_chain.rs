@@ -102,3 +102,17 @@ fn a_node_that_was_reached_is_not_offered_as_destroyed() {
         );
     }
 }
+
+#[test]
+fn members_that_run_without_their_disks_stop_together_only_if_all_do() {
+    for (affected, stopped) in [(1, 1), (2, 1), (3, 3)] {
+        let mut observation = nodes::cluster_over_ssh(3, None);
+        for member in 1..=affected {
+            chain(&mut observation, member).breaks =
+                vec![Break::new(StartFault::DataNotMounted, "node", "")];
+        }
+        let steps = assess(observation).plan.steps;
+        assert_eq!(steps.iter().flat_map(|step| &step.stops).count(), stopped);
+        assert_eq!(steps[0].remedy.choices[0].loses.is_some(), affected == 3);
+    }
+}

@@ -13,7 +13,7 @@ use super::super::storage::ProcessContext;
 use super::{kubelet, mounts, other_data, service, static_pod};
 use crate::access::nodes::Installation;
 
-/// A member that runs has passed the links before its mounts, so they are not examined.
+/// The kubelet and the runtime of a member that runs are not examined, which would take more round trips.
 pub async fn follow(
     machine: &Arc<dyn Machine>,
     installation: Option<&Installation>,
@@ -40,12 +40,14 @@ pub async fn follow(
     let data = async {
         let context = ProcessContext::read(machine, installation, process).await?;
         let on_node = |flag| context.host_path(process.config.get(flag)?);
-        process.config.get("data-dir")?;
+        let running_in = Some(process.config.get("data-dir")?).filter(|_| !is_down);
         let (data_dir, wal_dir) = (on_node("data-dir"), on_node("wal-dir"));
         let directories = Vec::from_iter(data_dir.iter().chain(&wal_dir).map(String::as_str));
         let search = other_data::find(node, installation, process, &context);
-        let (unmounted, others) =
-            tokio::join!(mounts::inactive(node, &directories), timeout(limit, search));
+        let (unmounted, others) = tokio::join!(
+            mounts::examine(node, &directories, running_in),
+            timeout(limit, search)
+        );
         let home = match data_dir {
             Some(path) => DataHome::Node(path),
             None if context.mounts.is_some() => DataHome::Container,

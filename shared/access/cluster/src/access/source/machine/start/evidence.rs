@@ -12,7 +12,6 @@ pub(super) type Examined = Option<(Option<Break>, Vec<Setting>)>;
 /// Turns a supervisor's error into the fault of its log signature, or else into `otherwise`. Also returns the
 /// value that the error names.
 pub fn recognize(source: &str, line: &str, otherwise: StartFault) -> (Break, Option<String>) {
-    const MAX_CHARACTERS: usize = 600;
     let known = etcd_logs::match_start_error(line)
         .and_then(|error| Some((serde_json::from_value(error.id.into()).ok()?, error.value)));
     let (fault, value) = known.unwrap_or((otherwise, None));
@@ -21,11 +20,12 @@ pub fn recognize(source: &str, line: &str, otherwise: StartFault) -> (Break, Opt
         .split_once(".go:")
         .and_then(|(_, rest)| rest.split_once("] "))
         .map_or(line, |(_, text)| text);
-    let message: String = etcd_logs::sanitize(text)
-        .chars()
-        .filter(|c| *c != '\\')
-        .take(MAX_CHARACTERS)
-        .collect();
+    // The message is shortened, and the runtime's own error comes after several of the kubelet's.
+    let text = text
+        .rsplit_once("desc = ")
+        .filter(|_| fault == StartFault::StartFailed)
+        .map_or(text, |(_, error)| error);
+    let message = etcd_logs::sanitize(&text.replace('\\', ""));
     (Break::new(fault, source, message), value)
 }
 

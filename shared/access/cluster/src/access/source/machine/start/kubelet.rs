@@ -218,11 +218,16 @@ async fn runtime_break(machine: &dyn Machine) -> Option<Break> {
     // Docker's own containerd serves no CRI, and a runtime may listen elsewhere.
     let is_expected = machine.exists(cri::SOCKETS[0]).await
         && machine.process_ids(&["dockerd"]).await.ok()?.is_empty();
+    let config = Files::read(machine, &["/etc/containerd/config.toml"]).await;
+    let disabled = config.find(|line| line.starts_with("disabled_plugins") && line.contains("cri"));
+    let reason = String::from_iter(
+        disabled.map(|(place, _)| format!(", because `disabled_plugins` in {place} turns CRI off")),
+    );
     is_expected.then(|| {
         Break::new(
             StartFault::RuntimeDown,
             "node",
-            format!("{} does not answer CRI requests", cri::SOCKETS[0]),
+            format!("{} does not answer CRI requests{reason}", cri::SOCKETS[0]),
         )
         .at(Setting::new("the service", unit, None))
     })

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds a file system that should hold a member's data, but is not mounted.
+//! Finds a file system that should hold a member's data, but that etcd does not use.
 
 use std::path::Path;
 
@@ -13,44 +13,76 @@ use super::evidence::script_lines;
 const CONFIGURED: &str = "grep -Hn . /etc/fstab; grep -Hn ^Where= /etc/systemd/system/*.wants/*.mount \
                           /etc/systemd/system/*.requires/*.mount";
 
-pub(super) async fn inactive(machine: &dyn Machine, directories: &[&str]) -> Option<Break> {
-    // A link into the missing file system has no target, so it is resolved without one.
+const ACTIVE: &str = "cut -d' ' -f2 /proc/self/mounts | grep -vE \
+                      '^/(run|var/lib/kubelet)/.*[0-9a-f]{12}'";
+/// A link into a missing file system has no target, so it is resolved without one.
+const RESOLVE: &str = r#"realpath -m -- "$@""#;
+/// For each etcd that has a database open in the directory `$1`, prints whether it is the one in `$2`.
+const OPEN: &str = r#"for pid in $(pgrep -x etcd); do for fd in $(find /proc/$pid/fd -lname "${1%/}/member/snap/db"); do
+    [ $fd -ef "$2/member/snap/db" ] && echo same || echo other
+done; done"#;
+
+/// `directories` are on the node, with the data directory first. `running_in` is a running etcd's name for that.
+pub(super) async fn examine(
+    machine: &dyn Machine,
+    directories: &[&str],
+    running_in: Option<&str>,
+) -> Option<Break> {
     let (configured, real) = tokio::join!(
         script_lines(machine, CONFIGURED, &[]),
-        script_lines(machine, r#"realpath -m -- "$@""#, directories)
+        script_lines(machine, RESOLVE, directories)
     );
+    let configured = Vec::from_iter(configured.iter().filter_map(|line| mount_point(line)));
+    configured.first()?;
     let paths = Vec::from_iter(
         directories
             .iter()
             .copied()
             .chain(real.iter().map(String::as_str)),
     );
-    for (point, place) in Vec::from_iter(configured.iter().filter_map(|line| mount_point(line))) {
-        let holds = |path: &&str| {
+    let holds_data = |point: &str| {
+        paths.iter().any(|path| {
             ["member/wal", "member/snap"]
                 .iter()
-                .any(|part| Path::new(path).join(part).starts_with(&point))
-        };
-        if !paths.iter().any(holds) {
-            continue;
+                .any(|part| Path::new(path).join(part).starts_with(point))
+        })
+    };
+    let open = async {
+        match running_in.filter(|_| configured.iter().any(|(point, _)| holds_data(point))) {
+            Some(own) => script_lines(machine, OPEN, &[&[own], directories].concat()).await,
+            None => Vec::new(),
         }
-        let list = "cut -d' ' -f2 /proc/self/mounts | grep -vE \
-                    '^/(run|var/lib/kubelet)/.*[0-9a-f]{12}'";
-        let (active, real) =
-            tokio::join!(script_lines(machine, list, &[]), machine.real_path(&point));
-        let real = real.unwrap_or_else(|_| point.clone());
-        if !active.is_empty()
-            && !active
-                .iter()
-                .any(|path| Path::new(&unescape(path)) == Path::new(&real))
-        {
-            let found = Break::new(
+    };
+    let (active, open) = tokio::join!(script_lines(machine, ACTIVE, &[]), open);
+    active.first()?;
+    let is_active = |point: &str| {
+        active
+            .iter()
+            .any(|path| Path::new(&unescape(path)) == Path::new(point))
+    };
+    for (point, place) in configured {
+        // An active mount is not touched, because a network file system can hang.
+        let real = if is_active(&point) {
+            None
+        } else {
+            script_lines(machine, RESOLVE, &[&point]).await.pop()
+        };
+        let real = real.as_deref().unwrap_or(&point);
+        let found = match is_active(real) {
+            _ if !holds_data(&point) && !holds_data(real) => continue,
+            false => Break::new(
                 StartFault::DataNotMounted,
                 "/proc/self/mounts",
                 format!("nothing is mounted at {point:?}"),
-            );
-            return Some(found.at(Setting::new("the mount point", &point, Some(place))));
-        }
+            ),
+            true if open == ["other"] => Break::new(
+                StartFault::DataHidden,
+                "node",
+                format!("the database that etcd has open is not the one on {point:?}"),
+            ),
+            true => continue,
+        };
+        return Some(found.at(Setting::new("the mount point", &point, Some(place))));
     }
     None
 }

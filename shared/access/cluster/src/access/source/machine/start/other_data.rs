@@ -24,7 +24,7 @@ if ls "$log"/*.wal >&2; then
     [ -e "$log/0000000000000000-0000000000000000.wal" ] || exit
     ! ls "$own"/member/snap/0000000000000001-*.snap >&2 || exit
 fi
-for d in "${own%/*}" "${own%/*}"/* "$own"/* /var/lib/etcd /var/lib/etcd/* /var/lib/rancher/*/server/db/etcd "$@"; do
+for d in "${own%/*}" "${own%/*}"/* "$own"/* /var/lib/etcd /var/lib/etcd/* /data/etcd /var/lib/rancher/*/server/db/etcd "$@"; do
     db=$d/member/snap/db
     [ -f "$db" ] && ! [ "$d" -ef "$own" ] && ! { [ -e "$since" ] && [ "$db" -nt "$since" ]; } && realpath "$d"
 done | sort -u"#;

@@ -41,9 +41,7 @@ pub(super) async fn examine(
             .iter()
             .map(|(name, path)| files.setting(name, name, path)),
     );
-    if unit.get("ActiveState") == "active" {
-        return Some((None, settings));
-    }
+
     let mut broken = current_fault(machine, &unit, &settings).await;
     // Only the journal says which setting is bad.
     if let Some(found) = broken
@@ -62,7 +60,11 @@ pub(super) async fn examine(
             found.message = etcd_logs::sanitize(reason);
         }
     }
-    if broken.is_none() && !unit.has_drop_in(GUARD_DROP_IN) && unit.get("MainPID") == "0" {
+    if broken.is_none()
+        && !unit.has_drop_in(GUARD_DROP_IN)
+        && unit.get("MainPID") == "0"
+        && unit.get("ActiveState") != "active"
+    {
         broken = last_attempt(machine, &unit, &files, process)
             .await
             .map(Break::of_last_attempt);
@@ -129,6 +131,31 @@ async fn last_attempt(
         let (name, value) = line.split_once('=')?;
         Some(Setting::new(name, value, Some(place)))
     };
+    let conflicts = ["Conflicts", "ConflictedBy"].map(|key| unit.get(key).split(' '));
+    let conflicts = Vec::from_iter(
+        conflicts
+            .into_iter()
+            .flatten()
+            .filter(|name| name.ends_with(".service")),
+    );
+    if !conflicts.is_empty()
+        && let Some(other) = Unit::list(machine, &conflicts)
+            .await
+            .ok()?
+            .iter()
+            .find(|it| !it.is_down())
+    {
+        let found = Break::new(
+            StartFault::UnitBlocked,
+            SOURCE,
+            format!("{} is active, and conflicts with it", other.name()),
+        );
+        return Some(found.at(Setting::new(
+            "Conflicts= between it and",
+            other.get("FragmentPath"),
+            None,
+        )));
+    }
     if let Some(message) = logged("Dependency failed", 2) {
         return Some(
             Break::new(StartFault::UnitBlocked, SOURCE, message).at(directive(&[
