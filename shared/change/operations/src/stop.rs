@@ -119,7 +119,8 @@ impl Stop {
             && !matches!(activity, Activity::Restarting | Activity::Stopped)
             && node.manager.is_database_unused().await?
         {
-            process.host.get_or_insert_default().displaced_database = Some(node_view.data.data_dir);
+            process.host.get_or_insert_default().displaced_database =
+                Some(node_view.data.data_dir.clone());
         }
         let mut view = ClusterView::new(&observation);
         // `recover` advises a stop if the members' files differ, which only a comparison shows.
