@@ -49,7 +49,7 @@ impl Explain for NodeError {
         match self {
             Self::Engine(error) => error.hint(),
             Self::Access(error) => error.hints().first().cloned(),
-            Self::Refused(refusal) => Some(refusal.remedy.clone()),
+            Self::Refused(refusal) => Some(refusal.hint()),
             Self::Full { .. } => Some("free some space on that file system first".to_owned()),
             Self::Helper { .. } | Self::Stopped | Self::Unexpected { .. } => None,
         }

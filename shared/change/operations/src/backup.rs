@@ -143,7 +143,7 @@ fn to_backup_error(failure: Failure, context: &Context) -> ShownError {
 /// Fails if etcd denies access, or if it needs a login and has no quorum to accept one.
 fn check_login(view: &ClusterView<'_>, context: &Context) -> Result<(), ShownError> {
     if let Some(refusal) = view.access_refusal() {
-        return Err(ShownError::failed(refusal.sentence).with_hint(refusal.remedy));
+        return Err(ShownError::failed(refusal.sentence.clone()).with_hint(refusal.hint()));
     }
     let is_login_blocked = view.members.iter().any(|m| m.observed.cannot_serve_login());
     if view.quorum.healthy_voters > 0 || !is_login_blocked {

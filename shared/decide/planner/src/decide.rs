@@ -331,6 +331,14 @@ impl<'p> Planner<'p> {
             {
                 replacement.text = format!("{} {}", precaution.text, replacement.text);
             }
+            // The plan waits for a decision here, and a stopped member has no step that would show the warning.
+            Some(replacement)
+                if member.activity == Activity::Stopped && !replacement.choices.is_empty() =>
+            {
+                let other = replacement.caveat.take().map(|text| format!(" {text}"));
+                replacement.caveat = Some(precaution.text.clone() + &other.unwrap_or_default());
+                self.add_precaution(proposal, index, Phase::Contain, precaution);
+            }
             _ => {
                 self.add_precaution(proposal, index, Phase::Contain, precaution);
             }

@@ -95,7 +95,8 @@ impl Refusal {
         self.steps.iter().fold(remedy, Remedy::then)
     }
 
-    pub fn to_error(&self) -> ShownError {
+    /// Returns the remedy with its steps, choices and commands.
+    pub fn hint(&self) -> String {
         let mut hint = self.remedy.clone();
         for (number, step) in (1..).zip(&self.steps) {
             hint += &format!("\n  {number}. {step}");
@@ -110,7 +111,12 @@ impl Refusal {
             hint += &format!("\n  $ {}", indented(command, "  $ ".len()));
         }
 
-        let error = ShownError::refused(format!("{} ({})", self.sentence, self.id)).with_hint(hint);
+        hint
+    }
+
+    pub fn to_error(&self) -> ShownError {
+        let error =
+            ShownError::refused(format!("{} ({})", self.sentence, self.id)).with_hint(self.hint());
         match &self.override_flag {
             Some(flag) if self.choices.is_empty() => {
                 error.with_hint(format!("To continue anyway, add `{flag}`."))

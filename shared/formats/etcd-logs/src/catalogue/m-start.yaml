@@ -15,8 +15,8 @@ signatures:
       An upgrade removed the flag or feature gate, or its name is misspelled. Without the kubelet,
       nothing starts the etcd pod.
     remedy: >-
-      Remove the setting from the kubelet's configuration file or from the files that `systemctl cat
-      kubelet` lists. Then restart the kubelet.
+      Remove the setting from the kubelet's configuration file or from the environment files of its
+      systemd unit. Then restart the kubelet.
     over_when: [ready, kubelet]
     references:
       - "kubernetes cmd/kubelet/app/server.go"
@@ -68,7 +68,7 @@ signatures:
       The kubelet refuses to run with swap unless failSwapOn is false. Swap that was turned off with
       `swapoff` comes back after a reboot.
     remedy: >-
-      Run `swapoff -a` and restart the kubelet. To keep swap off after a reboot, remove it from
+      Turn swap off and restart the kubelet. To keep swap off after a reboot, remove it from
       /etc/fstab or mask its systemd unit.
     over_when: [ready, kubelet]
     references:

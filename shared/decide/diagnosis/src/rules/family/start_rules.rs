@@ -142,7 +142,7 @@ const RUNTIME_DOWN: Rule = Rule {
     title: "the container runtime is down",
     condition: "no runtime runs, or it does not answer the kubelet or this check",
     meaning: "No container can start on the node.",
-    remedy: "Correct any error or setting that the finding names, and then restart the runtime.",
+    remedy: "Correct any error in the runtime's configuration, and then restart it.",
     ..FAILED
 };
 
