@@ -252,6 +252,7 @@ impl Site {
                 }
             }
             (Defrag, Self::Docker(lab)) => lab.raise_alarm(1, "NOSPACE").unwrap(),
+            (MoveLeader, Self::Docker(lab)) => lab.make_follower(1).unwrap(),
             (Promote, Self::Docker(lab)) => {
                 lab.make_follower(1).unwrap();
                 lab.node(1).stop_etcd().unwrap();
@@ -284,7 +285,8 @@ impl Site {
                     format!("--quota={}MiB", MEBIBYTES.fetch_add(10, Ordering::Relaxed)),
                 ]
             }
-            MoveLeader => vec!["move-leader".into()],
+            // Without a name, nothing moves if the leader happens to have the fastest disk.
+            MoveLeader => vec!["move-leader".into(), name],
         }
     }
 

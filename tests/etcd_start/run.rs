@@ -172,7 +172,7 @@ fn cure(site: &Site, operator: &Operator, row: &Row) {
     // The refused repair may have stopped the member, which changes the plan.
     let mut report = operator.report().unwrap();
     let is_plugin = |line: &str| line.contains("kubectl etcd-") || line.contains("kubectl-etcd_");
-    let is_stop = |line: &&str| line.contains(" stop ");
+    let is_stop = |line: &&str| line.contains(" stop ") || line.contains("pkill");
     if DATA_FINDINGS.contains(&row.finding) {
         for line in steps(&report).flat_map(commands).filter(is_stop) {
             let confirm = if is_plugin(line) { " --yes" } else { "" };

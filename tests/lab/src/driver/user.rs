@@ -185,8 +185,17 @@ impl User {
     /// Starts a command, and returns when it writes `mark` to a journal.
     #[track_caller]
     pub fn start_until(&self, command: &mut Command, mark: &str) -> Running {
-        let before = self.count(mark);
-        Running::start(command).until(mark, || self.count(mark) != before)
+        // A recovery keeps the journals of its joins in subdirectories.
+        fn count_below(path: PathBuf, mark: &str) -> usize {
+            if path.ends_with("journal.jsonl") {
+                return fs::read_to_string(path).map_or(0, |text| text.matches(mark).count());
+            }
+            let entries = fs::read_dir(path).into_iter().flatten().flatten();
+            entries.map(|entry| count_below(entry.path(), mark)).sum()
+        }
+        let count = || self.runs().map(|run| count_below(run, mark)).sum::<usize>();
+        let before = count();
+        Running::start(command).until(mark, || count() != before)
     }
 
     /// Starts one command in the shell, and returns when it begins `step`.
