@@ -278,7 +278,10 @@ fn elsewhere(view: &ClusterView<'_>, member: &MemberView<'_>, other: &OtherData)
     };
     let mut retire = format!("If that data is outdated, rename `member` in {path:?}.");
     if not_on_volume(view, member).is_some() {
-        retire += " Save a snapshot first, because the new data is deleted with its container.";
+        retire.insert_str(
+            0,
+            "Save a snapshot, because the new data is deleted with its container. ",
+        );
     }
     if !view.is_failing(member) {
         return offer_stop(

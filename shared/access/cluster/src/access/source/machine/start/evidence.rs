@@ -25,7 +25,12 @@ pub fn recognize(source: &str, line: &str, otherwise: StartFault) -> (Break, Opt
         .rsplit_once("desc = ")
         .filter(|_| fault == StartFault::StartFailed)
         .map_or(text, |(_, error)| error);
-    let message = etcd_logs::sanitize(&text.replace('\\', ""));
+    let mut short = text.replace('\\', "");
+    let words = text.split(|c: char| !c.is_ascii_hexdigit());
+    for id in words.filter(|word| word.len() == 64 && fault == StartFault::StartFailed) {
+        short = short.replace(id, &id[..12]);
+    }
+    let message = etcd_logs::sanitize(&short);
     (Break::new(fault, source, message), value)
 }
 
