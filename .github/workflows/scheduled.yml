@@ -30,7 +30,7 @@ jobs:
           - soak salvage-damage
           - soak recover-kills
           - soak recover-rounds
-          - soak recover-mistakes
+          - soak incidents
           - soak recover-histories
           - soak faults-3.5
           - soak released-runs

@@ -128,3 +128,45 @@ pub fn shrink() {
     shell(delete.unwrap().trim().trim_start_matches("$ "));
     assert_eq!(shell("kubectl get nodes -oname"), "node/n1\nnode/n2\n");
 }
+
+#[test]
+fn a_restore_does_what_diff_showed() {
+    let lab = Lab::temporary(LabSpec::kubeadm("restore")).unwrap();
+    let user = User::new(
+        format!("--ssh ubuntu@{}", lab.node(0).address),
+        &lab.ssh().wrapper_folder,
+    );
+    let kubeconfig = format!("--kubeconfig {}", lab.kubeconfig().display());
+    let kubectl = |words: &str| user.run(&format!("kubectl {kubeconfig} {words}"));
+    let create = |name| {
+        kubectl(&format!(
+            "create secret generic {name} --from-literal=a=s3cret"
+        ))
+        .ok()
+    };
+    for name in ["deleted", "kept"] {
+        create(name);
+    }
+    user.expect_replace("snapshot backup.db", 0, &[]);
+    for name in ["new-1", "new-2"] {
+        create(name);
+    }
+    kubectl("delete secret deleted").ok();
+    let lines = [
+        "secrets in default (1): deleted ",
+        "secrets in default (2): new-1, new-2",
+    ];
+    for access in [&user.access, &kubeconfig] {
+        let text = user.expect(
+            &format!("kubectl etcd-health diff backup.db {access}"),
+            3,
+            &lines,
+        );
+        assert_eq!(text.matches("secrets in").count(), 2);
+    }
+    user.expect_replace("recover --snapshot backup.db --overwrite --yes", 0, &lines);
+    eventually("the restored Secrets", || {
+        let names = kubectl("get secrets -o name").stdout;
+        lab::require(names == "secret/deleted\nsecret/kept\n", names)
+    });
+}

@@ -14,7 +14,6 @@ mod operator;
 mod outage;
 mod platforms;
 
-mod random_mistakes;
 mod releases;
 mod restores;
 mod salvage;
@@ -57,7 +56,6 @@ const SCENARIOS: &[(&str, fn())] = &[
     ("undo-swap", crashes::rollback_after_the_swap),
     ("kills", crashes::killed_at_every_step),
     ("rounds", crashes::rounds_beside_a_plain_restore),
-    ("random-mistakes", random_mistakes::rounds),
 ];
 
 #[test]

@@ -4,8 +4,10 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
+use std::process::{Command, Stdio};
 
 use lab::{Lab, LabSpec, Output, PATIENCE, eventually};
+use lab::{Leash, Run, until};
 use serde_json::{Value, json};
 
 use crate::operator::{NO_LOSS, Operator, etcdutl};
@@ -255,7 +257,7 @@ pub fn forced_out() {
     let etcdctl = outage.lab.etcdctl_at(2);
     etcdctl.call(["put", "late", "x"]);
     outage.kill(&[0, 2]);
-    crate::random_mistakes::force(&outage, 1);
+    force(&outage, 1);
     outage.start(&[1]);
     eventually("the forced member", || {
         let put = outage.lab.etcdctl_at(1);
@@ -280,4 +282,35 @@ pub fn forced_out() {
     outage.user.access.drain(..4);
     let unknown = "`--force-new-cluster` may have removed etcd-n3";
     outage.user.expect(&replace, 3, unknown);
+}
+
+/// Runs etcd once with `--force-new-cluster` on a stopped member's data, without a network.
+fn force(outage: &Outage, node: usize) {
+    let (binaries, directory) = (outage.lab.binaries(), tempfile::tempdir().unwrap());
+    let mut etcd = Command::new("unshare");
+    etcd.arg("--net").arg(&binaries.etcd).args([
+        "--force-new-cluster",
+        &format!("--name={}", outage.name(node)),
+        "--listen-client-urls=unix://c:0",
+        "--advertise-client-urls=unix://c:0",
+        "--listen-peer-urls=unix://p:0",
+        "--enable-grpc-gateway=false",
+        "--data-dir",
+    ]);
+    etcd.arg(outage.lab.node(node).data_dir());
+    let etcd = etcd.current_dir(directory.path()).stderr(Stdio::null());
+    let _etcd = Leash::from(etcd.spawn().unwrap());
+    let keys = until("the forced member", PATIENCE, || {
+        let etcdctl = Run::new(&binaries.etcdctl).without_env("ETCDCTL_");
+        let get = [
+            "--endpoints=unix://c:0",
+            "get",
+            "/writer/",
+            "--prefix",
+            "--keys-only",
+        ];
+        let result = etcdctl.dir(directory.path()).args(get).ok();
+        result.map_err(|error| error.to_string())
+    });
+    keys.unwrap();
 }

@@ -42,7 +42,7 @@ const HELP: cli::Help = cli::Help {
     flags: "context all-contexts ssh endpoints output watch wal-dir list",
     tasks: &[
         ("Look closer", &["top", "explain"]),
-        ("Check saved files", &["logs", "db"]),
+        ("Check saved files", &["logs", "db", "diff"]),
     ],
 };
 

@@ -2,6 +2,8 @@
 
 //! Runs the automatic steps of the plan, and observes the cluster again after each operation.
 
+mod choice;
+
 use std::time::{Duration, Instant};
 
 use base::error::{Kind, ShownError};
@@ -72,8 +74,9 @@ impl Repair {
     }
 
     /// Shows the plan, and changes nothing.
-    pub async fn show(&self) -> Result<u8, ShownError> {
-        let assessment = cancel_on_interrupt(self.assess()).await?;
+    pub async fn show(&mut self) -> Result<u8, ShownError> {
+        let mut assessment = cancel_on_interrupt(self.assess()).await?;
+        self.compare_choices(&mut assessment.plan).await?;
         if assessment.plan.automatic_steps().is_empty() {
             return self.stop(&assessment);
         }
@@ -91,7 +94,20 @@ impl Repair {
         let mut assessment = cancel_on_interrupt(self.assess()).await?;
         loop {
             let Some((operation, flags)) = self.next_operation(&assessment.plan) else {
-                return self.stop(&assessment);
+                self.compare_choices(&mut assessment.plan).await?;
+                if self.next_operation(&assessment.plan).is_some() {
+                    continue;
+                }
+                match Box::pin(self.offer_choices(&assessment)).await? {
+                    None => return self.stop(&assessment),
+                    Some(exit::DONE) => {
+                        self.refusals.clear();
+                        self.progress.tried.clear();
+                    }
+                    Some(code) => return Ok(code),
+                }
+                assessment = cancel_on_interrupt(self.assess()).await?;
+                continue;
             };
             // Resuming a run that was just refused would only be refused again.
             let resumes_refused =
@@ -120,6 +136,11 @@ impl Repair {
                         _ => report.warnings.iter().for_each(|it| printer.warning(it)),
                     }
                     self.reports.push(*report);
+                    // These depend on the state of the other members, which has changed.
+                    self.progress.tried.retain(|it| {
+                        *it == operation
+                            || !matches!(it, Operation::Resume { .. } | Operation::CompareFiles)
+                    });
                 }
                 Ok(Performed::NothingToDo) => {}
                 Ok(Performed::Declined) => return self.end(&assessment, Ending::Planned),
@@ -133,16 +154,40 @@ impl Repair {
                 Ok(Performed::Refused(refusals)) => {
                     let (kind, remedy) = step_after(&refusals, Command::run(operation, &flags));
                     if kind != StepKind::Automatic {
-                        output::print_refusals(printer, &refusals);
+                        self.print_reasons(&refusals);
                     }
                     replace_first_step(&mut assessment.plan, kind, remedy);
                     self.refusals = refusals;
                     continue;
                 }
                 Ok(Performed::Halted(halted)) if halted.exit_code == exit::REFUSED => {
-                    self.refusals = halted.refusals
+                    self.refusals = halted.refusals;
+                    if self
+                        .refusals
+                        .iter()
+                        .any(|it| it.id == RefusalId::MoreDataThanHere)
+                    {
+                        let (kind, remedy) =
+                            step_after(&self.refusals, Command::run(operation, &flags));
+                        replace_first_step(&mut assessment.plan, kind, remedy);
+                        continue;
+                    }
+                    // Another member has failed, so the operation may help once that one is back.
+                    if self.refusals.iter().any(|it| it.id.awaits_other_steps())
+                        && let Some(next) = self.assess_after_second_failure(&operation).await
+                    {
+                        self.progress.tried.pop();
+                        assessment = next;
+                        continue;
+                    }
                 }
                 Ok(Performed::Halted(halted)) => {
+                    if halted.exit_code == exit::FAILED
+                        && let Some(next) = self.assess_after_second_failure(&operation).await
+                    {
+                        assessment = next;
+                        continue;
+                    }
                     return self.fail(assessment, halted.exit_code).await;
                 }
                 Err(error) => {
@@ -188,6 +233,18 @@ impl Repair {
             .await;
             return Ok(assessment);
         }
+    }
+
+    /// Returns the new state if a replacement has halted, and the plan now begins with the repair of another member.
+    async fn assess_after_second_failure(&self, halted: &Operation) -> Option<Assessment> {
+        if !matches!(halted, Operation::Replace { .. } | Operation::Resume { .. }) {
+            return None;
+        }
+        let assessment = cancel_on_interrupt(self.assess()).await.ok()?;
+        let (next, _) = self.next_operation(&assessment.plan)?;
+        (matches!(next, Operation::Restart { .. } | Operation::CompareFiles)
+            && !self.progress.tried.contains(&next))
+        .then_some(assessment)
     }
 
     /// Returns the first step's operation with its access flags, unless that step needs the operator.
@@ -267,8 +324,16 @@ impl Repair {
             own.options.choices = own.options.choices.merge_with_earlier(run.choices.clone());
             own.options.aside_dir.clone_from(&run.aside_dir);
         }
-        // A step can need other flags than the check, such as `--ssh` for a node.
-        let flags = run.as_ref().map_or(flags, |run| &run.access_flags);
+        let own = self.with_access(own, run.as_ref().map_or(flags, |run| &run.access_flags))?;
+        Box::pin(perform(operation, own, run.as_ref(), self.format)).await
+    }
+
+    /// A step can need other flags than the check, such as `--ssh` for a node.
+    fn with_access(
+        &self,
+        mut own: Environment,
+        flags: &[String],
+    ) -> Result<Environment, ShownError> {
         if flags != own.options.access_flags {
             let unknown = |error| {
                 ShownError::usage("the access flags of the step are not understood")
@@ -279,7 +344,7 @@ impl Repair {
             own.options.access_flags = flags.to_vec();
             own = environment(own.options, access, own.printer)?;
         }
-        Box::pin(perform(operation, own, run.as_ref(), self.format)).await
+        Ok(own)
     }
 
     /// Prints the verdict, the problems and the plan. With `-o json`, stdout is kept for the result.

@@ -16,6 +16,15 @@ const BATCH_BYTES: usize = 4 << 20;
 /// Fills the database of a real etcd until it holds `bytes`, as a Kubernetes cluster would:
 /// objects of 1 to 4 KiB, a tenth of them changed again, compacted once on the way.
 pub fn fill(binaries: &EtcdBinaries, data_dir: &Path, bytes: u64) -> Result<(), String> {
+    with_etcd(binaries, data_dir, |port| write_all(port, bytes))
+}
+
+/// Runs a single member while `work` uses its client port.
+pub fn with_etcd(
+    binaries: &EtcdBinaries,
+    data_dir: &Path,
+    work: impl FnOnce(u16) -> Result<(), String>,
+) -> Result<(), String> {
     let port = free_port()?;
     let peer = free_port()?;
     let client = format!("http://127.0.0.1:{port}");
@@ -52,12 +61,12 @@ pub fn fill(binaries: &EtcdBinaries, data_dir: &Path, bytes: u64) -> Result<(), 
         .stderr(Stdio::null())
         .spawn()
         .map_err(|error| error.to_string())?;
-    let result = write_all(port, bytes);
+    let result = wait_for_start(port).and_then(|()| work(port));
     end(&mut etcd);
     result
 }
 
-fn write_all(port: u16, bytes: u64) -> Result<(), String> {
+fn wait_for_start(port: u16) -> Result<(), String> {
     let deadline = Instant::now() + Duration::from_secs(30);
     while post(port, "/v3/kv/range", r#"{"key":"eA=="}"#).is_err() {
         if Instant::now() > deadline {
@@ -65,6 +74,10 @@ fn write_all(port: u16, bytes: u64) -> Result<(), String> {
         }
         std::thread::sleep(Duration::from_millis(100));
     }
+    Ok(())
+}
+
+fn write_all(port: u16, bytes: u64) -> Result<(), String> {
     let mut written = 0u64;
     let mut number = 0u64;
     let mut is_compacted = false;
@@ -116,7 +129,7 @@ fn write_all(port: u16, bytes: u64) -> Result<(), String> {
     Ok(())
 }
 
-fn post(port: u16, path: &str, body: &str) -> Result<String, String> {
+pub fn post(port: u16, path: &str, body: &str) -> Result<String, String> {
     let text = |error: std::io::Error| error.to_string();
     let mut stream = TcpStream::connect(("127.0.0.1", port)).map_err(text)?;
     let head = format!(

@@ -4,6 +4,7 @@
 
 mod by_hand;
 mod db;
+mod diff;
 mod filler;
 mod fleet;
 mod health;
@@ -32,6 +33,8 @@ use cli::output::Printer;
 pub enum Bench {
     /// Checking a database, beside `etcdutl snapshot status`
     Db(db::BenchDb),
+    /// Comparing two snapshots with a million keys, beside `etcdutl snapshot status` of both
+    Diff,
     /// `kubectl etcd-health top` beside `etcdctl snapshot save` and `etcdutl snapshot status`
     Top(top::BenchTop),
     /// Diagnosing a saved log, beside ripgrep
@@ -67,6 +70,7 @@ impl Bench {
     pub fn run(self, printer: Printer) -> Result<std::process::ExitCode, ShownError> {
         match self {
             Self::Db(db) => db.run(printer),
+            Self::Diff => diff::run(printer),
             Self::Top(top) => top.run(printer),
             Self::Logs(logs) => logs.run(printer),
             Self::Maintenance(maintenance) => maintenance.run(printer),

@@ -149,10 +149,10 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("ETCD_RECOVER_SCENARIOS", "rounds")],
     },
     Entry {
-        name: "recover-mistakes",
-        what: "30 clusters that were wiped, restored, forced or damaged at random, repaired by following the printed advice",
-        cargo: RECOVER,
-        env: &[("ETCD_RECOVER_SCENARIOS", "random-mistakes")],
+        name: "incidents",
+        what: "100 seeded incidents under a writer, repaired by following the advice",
+        cargo: Lab("etcd_incidents -- seeded --nocapture"),
+        env: &[("ETCD_INCIDENT_SEEDS", "0-99")],
     },
     Entry {
         name: "recover-histories",

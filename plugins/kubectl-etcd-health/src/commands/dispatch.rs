@@ -7,6 +7,7 @@ use clap::Subcommand;
 use cli::completion::CompletionCommand;
 use cli::output::Printer;
 
+use super::diff;
 use super::{CheckArgs, check, db, explain, logs, top};
 use crate::exit;
 
@@ -18,6 +19,8 @@ pub enum Command {
     Logs(logs::LogsArgs),
     /// Check a database, snapshot or data directory offline
     Db(db::DbArgs),
+    /// Compare a snapshot or data directory with another one, or with the running cluster
+    Diff(Box<diff::DiffArgs>),
     /// Explain a finding, a log signature or a refusal
     Explain(explain::ExplainArgs),
     /// Print a shell completion script, or install completion for kubectl
@@ -38,6 +41,7 @@ pub fn run(
         Some(Command::Top(args)) => top::cmd_top(&args, printer),
         Some(Command::Logs(args)) => logs::cmd_logs(&args, printer),
         Some(Command::Db(args)) => db::cmd_db(&args, printer),
+        Some(Command::Diff(args)) => diff::cmd_diff(&args, printer),
         Some(Command::Explain(args)) => explain::cmd_explain(&args, printer),
         Some(Command::Completion(command)) => {
             command.run(binary, binary, printer).map(|()| exit::HEALTHY)

@@ -7,6 +7,7 @@ mod assess;
 mod check;
 mod check_args;
 mod db;
+mod diff;
 mod dispatch;
 mod explain;
 mod fleet;

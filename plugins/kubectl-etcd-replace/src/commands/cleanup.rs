@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 //! `cleanup`: deletes what earlier operations (runs) set aside on a node, such as old data.
 
 use std::io::{self, IsTerminal as _};
@@ -79,6 +80,7 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
                 .with_hint(format!("these items are set aside: {}", known.join(", "))),
         );
     }
+    describe_old_data(&replacement, &leftovers, printer)?;
     let mut confirmed = Vec::new();
     for leftover in &leftovers {
         if args.confirm.contains(&leftover.name)
@@ -183,4 +185,52 @@ async fn confirm_removal(printer: Printer, leftover: &Leftover) -> Result<bool, 
         leftover.what, leftover.name
     ));
     Ok(read_line().await?.trim() == leftover.name)
+}
+
+/// Says for each run that left something here whether the cluster had all of that data.
+fn describe_old_data(
+    replacement: &Replacement,
+    leftovers: &[Leftover],
+    printer: Printer,
+) -> Result<(), ShownError> {
+    let (options, member) = (&replacement.context.options, &replacement.state.target.name);
+    let runs = load_runs(&options.runs_dir)?;
+    let is_data = |name: &&String| {
+        ["member.before-", "etcd.before-"]
+            .iter()
+            .any(|prefix| name.contains(prefix))
+    };
+    for name in leftovers
+        .iter()
+        .map(|leftover| &leftover.name)
+        .filter(is_data)
+    {
+        let run = runs.iter().position(|run| name.contains(&run.stamp));
+        let mut text = format!(
+            "{name}, as of the run that set it aside: {}.",
+            operations::describe_old_data(run.map(|at| &runs[at]), member)
+        );
+        if run.is_some_and(|at| {
+            runs[at].cluster != replacement.context.run().cluster
+                && runs[at].operation != engine::Kind::Recover
+                || runs[..at]
+                    .iter()
+                    .any(|later| later.outcome == Some(Outcome::Recovered))
+        }) {
+            text += " The cluster may have been restored since.";
+        }
+        if options
+            .access_flags
+            .iter()
+            .any(|flag| flag.starts_with("--ssh "))
+        {
+            let arguments = format!("diff {}", base::shell::quote(&format!("{member}:{name}")));
+            text += &format!(
+                " To compare it now:\n  $ {}",
+                base::plugin::Plugin::Health.line_with(&arguments, &options.access_flags)
+            );
+        }
+        printer.note(&text);
+    }
+    Ok(())
 }

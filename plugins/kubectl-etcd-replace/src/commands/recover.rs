@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 //! `recover`: restores a cluster that has lost its quorum.
 
 use std::path::PathBuf;
@@ -22,7 +23,10 @@ Examples:
   # Rebuild a corrupt database when there is no healthy member and no backup
   kubectl etcd-replace recover --salvage --ssh ubuntu@10.0.0.1
   # Restore a backup
-  kubectl etcd-replace recover --ssh ubuntu@10.0.0.1 --snapshot backup.db";
+  kubectl etcd-replace recover --ssh ubuntu@10.0.0.1 --snapshot backup.db
+
+  # Restore a backup over a cluster that still works
+  kubectl etcd-replace recover --ssh ubuntu@10.0.0.1 --snapshot backup.db --overwrite";
 
 /// The refusals that the user can override with a flag.
 const OVERRIDES: &[RefusalId] = &[
@@ -43,6 +47,7 @@ const OVERRIDES: &[RefusalId] = &[
     |_: &str| Err::<String, _>("a recovery always saves its snapshot on this machine")
 )))]
 #[command(after_help = EXAMPLES, args = crate::overrides::flags(OVERRIDES))]
+#[command(group = clap::ArgGroup::new("data").args(["source", "snapshot"]).multiple(true))]
 pub struct RecoverArgs {
     #[command(flatten)]
     pub mode: ModeArgs,
@@ -64,6 +69,9 @@ pub struct RecoverArgs {
     /// Continue although a member has newer data than the source, or a salvage is incomplete
     #[arg(long)]
     pub accept_data_loss: bool,
+    /// Replace the data of a cluster that still works with --snapshot or --source, and accept the loss that the plan shows
+    #[arg(long, requires = "data")]
+    pub overwrite: bool,
     /// A Linux etcdutl binary on this machine, for nodes that have no restore tool
     #[arg(long, value_name = "FILE", value_parser = existing_file)]
     pub etcdutl: Option<PathBuf>,
@@ -90,7 +98,8 @@ pub async fn run(args: &RecoverArgs, printer: Printer) -> Result<u8, ShownError>
         destroyed: args.destroyed.clone(),
         salvage: args.salvage,
         auth_was_off: args.auth_was_off,
-        accept_data_loss: args.accept_data_loss,
+        accept_data_loss: args.accept_data_loss || args.overwrite,
+        overwrite: args.overwrite,
         etcdutl: args.etcdutl.clone(),
         etcd_binary: args.etcd_binary.clone(),
     };

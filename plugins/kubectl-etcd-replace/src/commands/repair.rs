@@ -17,8 +17,8 @@ Examples:
   kubectl etcd-replace repair --yes -o json --ssh ubuntu@10.0.0.1
 
 --yes does not accept a detected loss of writes, declare a machine gone, choose
-whose data to keep or raise a quota. It does replace a member whose data could
-not be compared. That data stays on the node until `cleanup`.";
+whose data to keep or raise a quota. If nothing suggests a restore, a forced start or an older copy, it does replace a member whose data
+could not be compared, and says so. That data stays on the node until `cleanup`.";
 
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]

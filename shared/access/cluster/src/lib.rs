@@ -5,6 +5,7 @@
 pub mod access;
 mod assess;
 pub mod completion;
+pub mod data;
 pub mod observe;
 pub mod postmortem;
 pub mod top;

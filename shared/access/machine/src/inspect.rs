@@ -19,12 +19,21 @@ impl dyn Machine + '_ {
 
     /// Returns the result of one of the inspector's commands, or why there is none.
     pub async fn inspect<T: DeserializeOwned>(&self, arguments: &[&str]) -> Result<T, String> {
+        self.inspect_with_input(arguments, &[]).await
+    }
+
+    /// Only a remote machine passes `input` on.
+    pub async fn inspect_with_input<T: DeserializeOwned>(
+        &self,
+        arguments: &[&str],
+        input: &[u8],
+    ) -> Result<T, String> {
         let output = match self.remote() {
             Some(remote) => {
                 remote
                     .output(
                         &[&["exec", remote.inspector_path().await?], arguments].concat(),
-                        &[],
+                        input,
                     )
                     .await
             }

@@ -12,7 +12,7 @@ use etcd_api::wire::{
 use etcd_api::{EtcdClient, EtcdError};
 use member_manager::view::LockHolder;
 
-pub const KEY: &str = "kubectl-etcd.io/replace/lock";
+pub const KEY: &str = model::LOCK_KEY;
 
 /// How long the lock outlives a process that was killed.
 pub(crate) const TIME_TO_LIVE: Duration = Duration::from_secs(30);

@@ -74,6 +74,12 @@ pub fn print_plan(printer: Printer, plan: &Plan) {
         lines.push(format!("\n{}", format_table(printer, &summary.table)));
     }
     lines.push(String::new());
+    lines.extend(
+        summary
+            .differences
+            .iter()
+            .map(|difference| difference.loss_lines().join("\n") + "\n"),
+    );
     for note in &summary.notes {
         lines.push(format!("Note: {}\n", wrap(printer, note, "Note: ".len())));
     }

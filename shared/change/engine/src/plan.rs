@@ -35,6 +35,9 @@ pub struct Summary {
     /// The JSON fields that only this operation has.
     #[serde(flatten)]
     pub details: serde_json::Value,
+    /// How the data that is given up (`a`) differs from the data that is kept (`b`).
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<diff_report::Difference>,
     /// Remarks that the user should read before confirming.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,

@@ -26,6 +26,8 @@ pub struct Report {
     /// The JSON fields that only this operation has.
     #[serde(flatten)]
     pub details: serde_json::Value,
+    #[serde(skip_serializing_if = "std::collections::BTreeMap::is_empty")]
+    pub compared: std::collections::BTreeMap<String, recovery::containment::Containment>,
     pub snapshot: Option<PathBuf>,
     pub journal: PathBuf,
     /// Paragraphs about what the user should do next.
@@ -47,6 +49,7 @@ impl Report {
             result: String::new(),
             facts: Vec::new(),
             details: serde_json::Value::Null,
+            compared: run.compared,
             snapshot: run.snapshot,
             journal: run.folder,
             next: Vec::new(),

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use cluster::data::StoredData;
 use machine::Machine;
 use serde::{Deserialize, Serialize};
 
@@ -51,6 +52,18 @@ pub trait MemberManager {
     /// Gives access to the member's files, after the checks that `access` needs. `None` means that
     /// there are no files to handle, as for data in a container's own layer.
     async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError>;
+
+    /// Opens the member's files for a comparison, in which they are called `name`.
+    async fn stored_data(&self, name: &str) -> Result<Option<StoredData>, NodeError> {
+        let Some(data) = self.member_data(DataAccess::OwnFiles).await? else {
+            return Ok(None);
+        };
+        Ok(Some(StoredData::new(
+            name,
+            Some(data.runner.machine().await?),
+            data.paths.location(),
+        )))
+    }
 
     /// Whether the database that the member would open at its next start is known to be unused.
     async fn is_database_unused(&self) -> Result<bool, NodeError> {

@@ -7,6 +7,7 @@
 mod abandon;
 pub mod backup;
 mod calls;
+pub mod data_choice;
 pub mod defrag;
 pub mod member;
 mod member_files;
@@ -25,4 +26,5 @@ pub mod stop;
 
 pub use abandon::abandon;
 pub use engine::command::Continuation;
+pub use member_files::losses::describe_old_data;
 pub use registry::{Decisions, Unfinished};

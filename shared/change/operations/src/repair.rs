@@ -95,7 +95,7 @@ async fn recover(environment: Environment, format: Format) -> Result<Performed, 
     let (options, printer) = (environment.options.clone(), environment.printer);
     let mut recovery = cancel_on_interrupt(Recovery::open(environment, Choices::default())).await?;
     let mut plan = Plan::for_operation(&recovery);
-    if format == Format::Text && !plan.is_refused() {
+    if format == Format::Text && (!plan.is_refused() || !plan.summary.differences.is_empty()) {
         plan.steps.iter_mut().for_each(|step| step.commands.clear());
         output::print_plan(printer, &plan);
     }

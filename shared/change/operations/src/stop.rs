@@ -112,7 +112,14 @@ impl Stop {
         }
 
         let mut observation = self.observation.clone();
-        let position = add_node_facts(context, &mut observation, &target, &node, &node_view).await;
+        let position = add_node_facts(
+            &mut observation,
+            &target,
+            &node,
+            &node_view,
+            /* shares_history */ false,
+        )
+        .await;
         // An engine does not show which files a container has open, but etcd locks the database that it uses.
         if let Some(process) = &mut observation.members[position].process
             && process.kind == ProcessKind::DockerContainer

@@ -244,6 +244,7 @@ impl ClusterView<'_> {
                     .position(|it| Some(it.cli_name()) == run.member)
                     .map(MemberIndex),
                 is_exclusive: recovery == Some(&run.id),
+                needs_quorum: run.needs_quorum,
             }
         }));
 
@@ -271,6 +272,7 @@ impl ClusterView<'_> {
                 kind: StepKind::Decision,
                 member,
                 is_exclusive,
+                needs_quorum: false,
             });
         }
         runs

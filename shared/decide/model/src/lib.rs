@@ -66,3 +66,6 @@ pub use storage::{
 };
 pub use tls::{CertificateFacts, TlsObservation};
 pub use version::Version;
+
+/// The key in etcd that excludes concurrent operations.
+pub const LOCK_KEY: &str = "kubectl-etcd.io/replace/lock";

@@ -147,6 +147,9 @@ pub struct Observation {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnfinishedRun {
+    /// Whether it changes the member list, which takes a quorum.
+    #[serde(skip)]
+    pub needs_quorum: bool,
     pub id: String,
     /// A phrase such as `the replacement of "n1"`.
     pub title: String,

@@ -14,6 +14,9 @@ pub struct Choice {
     /// The data that the choice gives up, worded to follow "This loses".
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub loses: Option<String>,
+    /// Lines that name the objects which the choice loses, if the data was compared.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub details: Vec<String>,
     /// The commands to run, in order.
     #[serde(default)]
     pub commands: Vec<Command>,
@@ -24,6 +27,7 @@ impl Choice {
         Self {
             label: label.into(),
             loses: None,
+            details: Vec::new(),
             commands: commands.into_iter().collect(),
         }
     }

@@ -22,6 +22,11 @@ pub enum Action {
     },
     /// Runs an operation with a flag that only the operator may give.
     Consent,
+    /// Keeps one of several sets of data. `repair` runs it if the operator picks it.
+    Keep {
+        data: KeptData,
+        access_flags: Vec<String>,
+    },
     /// Anything else. Only the operator runs it.
     Shell,
 }
@@ -31,6 +36,22 @@ pub enum Action {
 pub struct Command {
     action: Action,
     line: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KeptData {
+    /// Keeps the running cluster, and replaces this member.
+    Cluster {
+        replaced: String,
+        overridden: Vec<crate::RefusalId>,
+    },
+    /// Recovers the cluster from this member.
+    Member {
+        source: String,
+        salvage: bool,
+        overwrite: bool,
+        accept_data_loss: bool,
+    },
 }
 
 impl Command {
@@ -51,6 +72,16 @@ impl Command {
         Self {
             action: Action::Consent,
             line: Plugin::Replace.line_with(arguments, access_flags),
+        }
+    }
+
+    pub fn keep(data: KeptData, access_flags: &[String], line: String) -> Self {
+        Self {
+            action: Action::Keep {
+                data,
+                access_flags: access_flags.to_vec(),
+            },
+            line,
         }
     }
 

@@ -17,10 +17,18 @@ pub fn plan(situation: &Situation, proposals: &[Proposal]) -> Advice {
         entries: Vec::new(),
     };
     for run in &situation.open_runs {
+        let awaits_start = proposals
+            .iter()
+            .any(|it| it.remedy.need == Need::Start && it.member != run.member);
+        let phase = match situation.quorum {
+            Quorum::Lost if run.needs_quorum => Phase::Investigate,
+            _ if run.needs_quorum && awaits_start => Phase::Replace,
+            _ => Phase::Resume,
+        };
         planner.entries.push(Entry {
             proposal: None,
             member: run.member,
-            phase: Phase::Resume,
+            phase,
             is_precaution: false,
             kind: run.kind,
             shown: Shown::InPlan,

@@ -24,7 +24,7 @@ mod situation;
 mod step;
 
 pub use choice::Choice;
-pub use command::{Action, Command};
+pub use command::{Action, Command, KeptData};
 pub use decide::plan;
 pub use guard::precautions_for_repair;
 pub use operation::Operation;

@@ -103,6 +103,7 @@ impl Refusal {
         }
         for (heading, choice) in Choice::with_headings(&self.choices) {
             hint += &format!("\n  {heading}: {}", choice.text());
+            hint.extend(choice.details.iter().map(|line| format!("\n    {line}")));
             for command in &choice.commands {
                 hint += &format!("\n    $ {}", indented(command, "    $ ".len()));
             }

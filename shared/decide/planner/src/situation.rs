@@ -66,6 +66,8 @@ pub struct OpenRun {
     pub member: Option<MemberIndex>,
     /// Whether the run has locked every member.
     pub is_exclusive: bool,
+    /// Whether the run can only continue while the other members work.
+    pub needs_quorum: bool,
 }
 
 impl Situation {

@@ -228,6 +228,7 @@ impl Survey<'_> {
             snapshot: self.snapshot.as_ref().map(|snapshot| snapshot.state),
             salvage: self.salvage.clone(),
             requested_source: self.requested_source,
+            may_overwrite: false,
         }
     }
 
@@ -349,6 +350,9 @@ fn candidate(member: &MemberFacts<'_>, lineage: Lineage, membership: &Membership
         ..Candidate::default()
     };
     candidate.add_log_of(member);
+    if membership.has_copy_of_peer(member) {
+        candidate.distrust("its directory is a copy of another member's");
+    }
     let mut corrupt = membership.database.iter().flat_map(|db| &db.corrupt);
     if corrupt.any(|id| Some(*id) == candidate.id) {
         (candidate.database, candidate.live) = (None, None);

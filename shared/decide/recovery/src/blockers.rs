@@ -122,7 +122,7 @@ impl Evidence {
 
     /// Refuses if a quorum with intact data is already running, or only needs to be started.
     fn intact_majority(&self) -> Option<Refusal> {
-        if self.have_all_moved() {
+        if self.have_all_moved() || self.may_overwrite {
             return None;
         }
         // Without known voters the quorum is 0, which even an empty list of members would meet.

@@ -64,6 +64,12 @@ pub struct Candidate {
     /// compared only if `history` is `Different`, so otherwise a write that both hold can count too.
     #[serde(skip)]
     pub(super) has_own_writes: bool,
+    /// Whether a comparison of the data found writes that the source lacks, or may lack.
+    #[serde(skip)]
+    pub(super) is_uncontained: bool,
+    /// Whether an interrupted replacement has locked the member.
+    #[serde(skip)]
+    pub is_being_replaced: bool,
     /// Whether both the database and the end of the WAL are damaged, so that the last write is unknown.
     #[serde(skip)]
     pub(super) has_unknown_end: bool,

@@ -23,7 +23,10 @@ struct Outcome<'e> {
 /// Returns one choice for each history. The caller assesses the cluster once for each member, with that
 /// member as `--source`, and passes the results in `evidence_by_source`. `command` builds the `recover`
 /// command for a source's name.
-pub fn choices(evidence_by_source: &[Evidence], command: impl Fn(&str) -> String) -> Vec<Choice> {
+pub fn choices(
+    evidence_by_source: &[Evidence],
+    command: impl Fn(&str) -> planner::Command,
+) -> Vec<Choice> {
     let usable = evidence_by_source.iter().filter_map(|evidence| {
         let (position, source) = evidence.requested_source.zip(evidence.source())?;
         let member = &evidence.candidates[position];
@@ -58,21 +61,17 @@ pub fn choices(evidence_by_source: &[Evidence], command: impl Fn(&str) -> String
             chosen.push(outcome);
         }
     }
-    // The choices that lose nothing come first, and then those with the most data. If the logs agree, a
-    // higher revision can come from entries that were applied twice, so prefer the database that most share.
+    // The choices that lose nothing come first, and then the database that most members share. A higher revision
+    // is no reason to prefer one: a member that was restored from an old backup can have any.
     chosen.sort_by_key(|it| {
         let members = it.evidence.candidates.iter();
         let differing = members.filter(|member| member.has_other_database).count();
-        (
-            !it.ahead.is_empty(),
-            differing,
-            Reverse(it.member.estimated_revision),
-        )
+        (!it.ahead.is_empty(), differing, it.position)
     });
     let choice = |outcome: Outcome<'_>| {
         let member = outcome.member;
-        let label = format!("Put the data of {} on every member.", member.label());
-        Choice::new(label, [command(&member.name).into()]).with_loss(outcome.loss())
+        let label = format!("Put the data of {} on every member.", member.name);
+        Choice::new(label, [command(&member.name)]).with_loss(outcome.loss())
     };
     chosen.into_iter().map(choice).collect()
 }

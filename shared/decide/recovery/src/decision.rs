@@ -41,6 +41,8 @@ pub struct Evidence {
     pub salvage: Option<SalvageFacts>,
     /// The position in `candidates` of the member given with `--source`.
     pub requested_source: Option<usize>,
+    /// Whether the user wants the source even if the cluster works.
+    pub may_overwrite: bool,
 }
 
 /// The data to restore. Members are positions in [`Evidence::candidates`].
@@ -92,6 +94,14 @@ impl Evidence {
         let end = best_replay.and_then(|it| self.replay_end(it));
         let is_ahead = |it: &Source| end.is_none_or(|end| self.base(*it).applied_index > end.index);
         best_database.filter(is_ahead).or(best_replay)
+    }
+
+    /// Takes into account that the data of a member is not contained in the source.
+    pub fn mark_uncontained(&mut self, member: usize) {
+        let member = &mut self.candidates[member];
+        member.is_uncontained = true;
+        self.uncertainty
+            .get_or_insert_with(|| Uncertainty::HistoriesUnverified(vec![member.name.clone()]));
     }
 
     /// The last entry that is replayed, or `None` if the base is restored without a replay.
@@ -300,7 +310,10 @@ impl Evidence {
 
     /// Where raft indexes prove nothing, this relies on `has_own_writes`: the member may hold writes that the
     /// `--source` (or else the most advanced) member lacks. Those cases come first.
-    fn is_ahead_of(&self, member: &Candidate, source: Source) -> bool {
+    pub fn is_ahead_of(&self, member: &Candidate, source: Source) -> bool {
+        if member.is_uncontained {
+            return true;
+        }
         let (base, replay_end) = (self.base(source), self.replay_end(source));
         let is_past_base = member
             .log
@@ -366,7 +379,9 @@ impl Evidence {
 
     /// Whether `member` may be a voter. Any member may be one unless `is_membership_settled` is set.
     pub(super) fn may_vote(&self, member: &Candidate) -> bool {
-        member.role == Role::Voter || !self.is_membership_settled
+        // A replacement removes one member, so each earlier quorum also includes one that remains.
+        let is_replaced = member.is_being_replaced && member.role == Role::Removed;
+        member.role == Role::Voter || !self.is_membership_settled && !is_replaced
     }
 
     pub fn quorum(&self) -> usize {

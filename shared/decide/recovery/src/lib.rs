@@ -6,6 +6,7 @@ mod assess;
 mod blockers;
 mod candidate;
 mod choices;
+pub mod containment;
 mod databases;
 mod decision;
 mod lineage;
@@ -23,8 +24,8 @@ mod tests;
 pub use candidate::{AppliedState, Candidate, Lineage, Log, LogPosition, Presence, Role};
 pub use choices::choices;
 pub use decision::{BaseData, Evidence, Source};
-pub use lineage::count_unreplicated_writes;
-pub use logged::logged_members;
+
+pub use logged::{logged_members, members_in_changes};
 pub use loss::{Loss, Uncertainty};
 pub use survey::{DatabaseFacts, LogFacts, MemberFacts, SalvageFacts, Survey};
 

@@ -152,34 +152,6 @@ impl MemberFacts<'_> {
     }
 }
 
-/// Counts the writes in `ours`, the WAL of member `id`, that `cluster` lacks although clients may have been
-/// told that they succeeded.
-pub fn count_unreplicated_writes(
-    ours: &WalHistory,
-    applied_index: u64,
-    cluster: &WalHistory,
-    id: model::MemberId,
-) -> usize {
-    // `--force-new-cluster` can discard writes that a quorum had stored.
-    let mut changes = cluster.member_changes().iter();
-    if changes.any(|change| {
-        change.kind == etcd_files::ChangeKind::ForcedRemove && change.member_id == id.0
-    }) {
-        return count_writes_outside(ours, cluster);
-    }
-    // Without a forced removal, only conflicts at indexes that both WALs committed prove separate clusters.
-    // After a crash, the index that our database has applied can be past the commit in our WAL.
-    let committed = ours
-        .commit()
-        .index
-        .max(applied_index)
-        .min(cluster.commit().index);
-    ours.entries()
-        .filter(|(index, entry)| *index <= committed && entry.kind == EntryKind::Write)
-        .filter(|(index, entry)| cluster.entry(*index).is_some_and(|other| other != *entry))
-        .count()
-}
-
 /// Counts the writes in `ours` that `other` lacks. Ignores indexes before the first entry of `other`.
 fn count_writes_outside(ours: &WalHistory, other: &WalHistory) -> usize {
     let comparable = ours.entries().filter(|(index, _)| *index > other.offset());
@@ -235,58 +207,4 @@ fn share_their_past(a: &WalHistory, b: &WalHistory) -> bool {
         .filter_map(|(index, entry)| Some((entry, b.entry(index)?)))
         .take_while(|(ours, other)| ours == other)
         .any(|(entry, _)| entry.kind != EntryKind::Generic)
-}
-
-#[cfg(test)]
-mod tests {
-    use etcd_files::{ChangeKind, EntryPosition, LogEntry, MemberChange};
-
-    use super::*;
-    use model::MemberId;
-
-    fn log(checksums: &[u32]) -> WalHistory {
-        let mut history = WalHistory::from_first_segment();
-        for (index, &checksum) in (1..).zip(checksums) {
-            let (term, kind) = (2, EntryKind::Write);
-            let entry = LogEntry {
-                term,
-                checksum,
-                kind,
-            };
-            history.add_entry(index, entry);
-        }
-        history
-    }
-
-    #[test]
-    fn a_write_that_was_committed_alone_counts_after_the_member_rejoined() {
-        let lost = |ours: &[u32], commit| {
-            let (mut ours, mut cluster) = (log(ours), log(&[1, 2, 3]));
-            ours.add_state(2, false, commit);
-            cluster.add_state(2, false, 3);
-            count_unreplicated_writes(&ours, 0, &cluster, MemberId(7))
-        };
-        assert_eq!(lost(&[1, 9, 3], 3), 1);
-        assert_eq!(lost(&[1, 9], 1), 0);
-        // The other member may only be behind.
-        assert_eq!(lost(&[1, 2, 3, 4], 4), 0);
-    }
-
-    #[test]
-    fn uncommitted_writes_count_only_after_a_forced_removal() {
-        let lost = |ours: &[u32], kind, member_id| {
-            let mut cluster = log(&[1, 2, 9]);
-            cluster.add_member_change(MemberChange {
-                position: EntryPosition { term: 2, index: 3 },
-                member_id,
-                kind,
-                peer_urls: Vec::new(),
-            });
-            count_unreplicated_writes(&log(ours), 0, &cluster, MemberId(7))
-        };
-        assert_eq!(lost(&[1, 2, 3, 4], ChangeKind::ForcedRemove, 7), 2);
-        assert_eq!(lost(&[1, 2], ChangeKind::ForcedRemove, 7), 0);
-        assert_eq!(lost(&[1, 2, 3, 4], ChangeKind::Remove, 7), 0);
-        assert_eq!(lost(&[1, 2, 3, 4], ChangeKind::ForcedRemove, 8), 0);
-    }
 }

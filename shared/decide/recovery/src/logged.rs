@@ -8,8 +8,19 @@ use model::{ListedMember, MemberId};
 /// Returns every member whose address the WAL records, even if it was removed later. A single result means
 /// that the cluster never had another member. A partial WAL cannot prove that, so it never gives just one.
 pub fn logged_members(log: &WalHistory, ending: Ending) -> Vec<ListedMember> {
+    members_in_changes(
+        log.member_changes(),
+        log.offset() == 0 && ending.has_all_entries(),
+    )
+}
+
+/// Like [`logged_members`]. `is_whole` says that the WAL has every entry since the first.
+pub fn members_in_changes(
+    changes: &[etcd_files::MemberChange],
+    is_whole: bool,
+) -> Vec<ListedMember> {
     let mut members: Vec<ListedMember> = Vec::new();
-    for change in log.member_changes().iter().rev() {
+    for change in changes.iter().rev() {
         let id = MemberId(change.member_id);
         if !change.peer_urls.is_empty() && members.iter().all(|member| member.id != id) {
             members.push(ListedMember {
@@ -19,7 +30,7 @@ pub fn logged_members(log: &WalHistory, ending: Ending) -> Vec<ListedMember> {
             });
         }
     }
-    let is_whole = log.offset() == 0 && ending.has_all_entries();
+
     if members.len() == 1 && !is_whole {
         members.clear();
     }

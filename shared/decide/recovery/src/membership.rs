@@ -214,7 +214,7 @@ impl<'s> Membership<'s> {
         // Search newest first, because a replaced member and its successor can share an address.
         let mut entries = self.entries.iter().rev();
         entries.find(|entry| match self.member_with_wal_of(entry) {
-            Some(_) => member.wal_member_id() == Some(entry.id),
+            Some(_) => member.wal_member_id() == Some(entry.id) && !self.has_copy_of_peer(member),
             None if entry.peer_urls.is_empty() => member.name == entry.name,
             None => member.has_any_peer_url(&entry.peer_urls),
         })
@@ -257,7 +257,24 @@ impl<'s> Membership<'s> {
 
     fn member_with_wal_of(&self, entry: &ListedMember) -> Option<&MemberFacts<'s>> {
         let mut members = self.survey.members.iter();
-        members.find(|member| member.wal_member_id() == Some(entry.id))
+        members.find(|member| {
+            member.wal_member_id() == Some(entry.id) && !self.has_copy_of_peer(member)
+        })
+    }
+
+    /// Whether the member's WAL is that of a peer which is still at its listed address. If two nodes have only swapped
+    /// their addresses, each keeps its name and its own WAL.
+    pub(super) fn has_copy_of_peer(&self, member: &MemberFacts<'_>) -> bool {
+        let mut entries = self.entries.iter().filter(|entry| {
+            Some(entry.id) == member.wal_member_id() && !member.has_any_peer_url(&entry.peer_urls)
+        });
+        entries.any(|entry| {
+            let mut peers =
+                self.survey.members.iter().filter(|peer| {
+                    peer.name != member.name && peer.has_any_peer_url(&entry.peer_urls)
+                });
+            peers.any(|peer| peer.wal_member_id() == Some(entry.id) || peer.name == entry.name)
+        })
     }
 
     /// Returns the positions of the members that the reference history may have left behind when it was

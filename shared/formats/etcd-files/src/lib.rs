@@ -8,6 +8,7 @@
 //! This crate processes every byte of a file, so it is optimised for speed instead of size.
 
 mod check;
+pub mod contents;
 mod database;
 mod error;
 mod fault;
@@ -30,6 +31,7 @@ mod read_ahead;
 mod recent_records;
 mod report;
 pub mod sentences;
+mod sha256;
 mod snapshot;
 mod source;
 mod state;

@@ -5,9 +5,9 @@
 use std::io::{self, BufRead as _, BufReader, Read};
 
 use serde::Serialize;
-use sha2::{Digest as _, Sha256};
 
 use super::source::Source;
+use crate::sha256::Sha256;
 
 const TRAILER_BYTES: usize = 32;
 const HASH_CHUNK_BYTES: usize = 1024 * 1024;
@@ -109,16 +109,18 @@ pub(crate) fn hex(bytes: &[u8]) -> String {
 /// Computes the checksum that follows the database in a snapshot.
 pub fn snapshot_checksum(database: impl Read) -> io::Result<[u8; 32]> {
     let mut reader = BufReader::with_capacity(256 << 10, database);
-    let mut hash = Sha256::new();
+    let mut hash = Sha256::default();
     while !reader.fill_buf()?.is_empty() {
         hash.update(reader.buffer());
         reader.consume(reader.buffer().len());
     }
-    Ok(hash.finalize().into())
+    Ok(hash.finalize())
 }
 
 #[cfg(test)]
 mod tests {
+    use sha2::{Digest as _, Sha256};
+
     use super::*;
 
     fn snapshot() -> Vec<u8> {

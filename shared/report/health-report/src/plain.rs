@@ -98,6 +98,12 @@ pub(super) fn write_plain_commands(out: &mut String, remedy: &Remedy) {
     for (letter, choice) in ('A'..).zip(choices) {
         let text = choice.text();
         let _ = writeln!(out, "Choice {letter}: {}", with_invoked_names(&text));
+        out.extend(
+            choice
+                .details
+                .iter()
+                .map(|line| format!("{}\n", line.trim_start())),
+        );
         for command in &choice.commands {
             let command = with_invoked_names(command);
             let _ = writeln!(out, "Command for choice {letter}: {command}");

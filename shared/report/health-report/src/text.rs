@@ -277,6 +277,7 @@ pub(super) fn write_remedy_commands(out: &mut String, remedy: &Remedy, text_widt
             &with_invoked_names(&choice.text()),
             text_width,
         );
+        out.extend(choice.details.iter().map(|line| format!("     {line}\n")));
         write_commands(out, /* indentation */ 5, &choice.commands);
     }
     if let Some(caveat) = &remedy.caveat {

@@ -34,6 +34,19 @@ pub struct ServiceLab {
 impl ServiceLab {
     /// Starts a healthy cluster with data, with one node for each style.
     pub fn up(name: &str, styles: &[Style]) -> Result<Self> {
+        Self::start(name, styles, "")
+    }
+
+    /// Like [`Self::up`], with etcd's default timeouts on the nodes of [`Style::Etcdadm`].
+    pub fn with_short_elections(name: &str, styles: &[Style]) -> Result<Self> {
+        Self::start(
+            name,
+            styles,
+            "sed -i -e /HEARTBEAT/d -e /ELECTION/d /etc/etcd/etcd.env; ",
+        )
+    }
+
+    fn start(name: &str, styles: &[Style], before_start: &str) -> Result<Self> {
         ensure_tools()?;
         let binaries = EtcdBinaries::of(&match EtcdRelease::default() {
             given @ EtcdRelease::Directory(_) => given,
@@ -100,7 +113,7 @@ impl ServiceLab {
                 lab.shell(
                     index,
                     &format!(
-                        "chown -R etcd: /var/lib/etcd /etc/etcd/pki; {enable} {events} --no-block"
+                        "{before_start}chown -R etcd: /var/lib/etcd /etc/etcd/pki; {enable} {events} --no-block"
                     ),
                 )?;
             }

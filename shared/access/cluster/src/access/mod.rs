@@ -23,7 +23,7 @@ pub use settings::{
 pub use source::docker::container::{config_from_file, process_from_inspect};
 pub use source::docker::targets as engine_targets;
 pub use source::machine::logs::{PodLog, file_tail, pod_logs};
-pub use source::machine::{
-    RunningServer, kubelet_break, log_has_entry, read_storage, running_servers,
+pub use source::machine::{RunningServer, kubelet_break, read_storage, running_servers};
+pub(crate) use source::machine::{
+    attach_open_storage, attach_storage, data_location, leader_has_entry,
 };
-pub(crate) use source::machine::{attach_open_storage, attach_storage, leader_has_entry};

@@ -19,7 +19,7 @@ const MAX_RESPONSE_BYTES: usize = 64 << 20;
 /// How long `compact_revision` waits for each response to its watch.
 const COMPACTED_WATCH_TIMEOUT: Duration = Duration::from_secs(15);
 
-pub(super) enum MemberReader {
+pub(crate) enum MemberReader {
     Grpc(Box<EtcdClient>),
     Etcdctl(PodEtcdctl, Endpoint),
 }
@@ -162,7 +162,7 @@ async fn get(
     Ok(response)
 }
 
-pub(super) fn is_compacted(error: &ShownError) -> bool {
+pub(crate) fn is_compacted(error: &ShownError) -> bool {
     error.message().contains("has been compacted")
 }
 

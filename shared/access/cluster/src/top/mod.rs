@@ -9,4 +9,6 @@ mod scan;
 mod source;
 
 pub use contents::add_database_contents;
+pub(crate) use member::{MemberReader, is_compacted};
+pub(crate) use source::choose_member;
 pub use source::read_cluster;

@@ -127,7 +127,7 @@ async fn from_member(
 
 /// Chooses a voter to read, preferably an up-to-date follower. A learner cannot serve the watch that counts
 /// writes. Returns the voter's endpoint, and a report that holds its status but no key counts yet.
-fn choose_member(observation: &Observation) -> Result<(Endpoint, Report), ShownError> {
+pub(crate) fn choose_member(observation: &Observation) -> Result<(Endpoint, Report), ShownError> {
     let view = ClusterView::new(observation);
     let voters = view
         .responding_members()

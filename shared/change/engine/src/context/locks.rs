@@ -82,6 +82,15 @@ impl Context {
         }
     }
 
+    /// Whether another run's key in etcd need not expire first: that run is closed, or it is an interrupted
+    /// replacement that may be waiting for this start.
+    pub fn may_take_lock_of(&self, other: &LockHolder) -> bool {
+        let is_start = self.run().operation == crate::Kind::Restart;
+        crate::journal::ended_run_of(other, &self.options.runs_dir).is_some_and(|run| {
+            !run.is_unfinished() || is_start && run.operation == crate::Kind::Replace
+        })
+    }
+
     fn warn_no_etcd_lock(&self, reason: &str) {
         let consequence = match self.node {
             Some(_) => "only the lock file on the node prevents a concurrent run",
@@ -109,7 +118,13 @@ impl Context {
                     return Ok(());
                 }
                 Ok(Attempt::HeldBy(other)) if other.run != self.lock_holder.run => {
-                    return refuse(other.refusal());
+                    if !self.may_take_lock_of(&other) {
+                        return refuse(other.refusal());
+                    }
+                    lock::release(&self.survivor_client().await?, |holder| {
+                        holder.token == other.token
+                    })
+                    .await?;
                 }
                 Ok(Attempt::HeldBy(other)) if began.elapsed() > MAX_EXPIRY_WAIT => {
                     return Err(self.lock_taken_error(&other));

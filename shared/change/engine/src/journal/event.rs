@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 //! The journal of a run (one execution of an operation) has one JSON object per line, such as
 //! `{"at":"2025-01-01T12:00:00Z","event":"step","step":"stop"}`. A typical run writes `Begun`, then
 //! `Step` and `Done` around each step, and `Finished`. Journals of older releases must stay readable.
@@ -95,6 +96,11 @@ pub enum Event {
     Saved {
         restart_policy: String,
         was_running: bool,
+    },
+    /// A member's data was compared with the data that is kept, before it was set aside.
+    Compared {
+        member: String,
+        containment: recovery::containment::Containment,
     },
     /// The member's old data was renamed on its node.
     SetAside {

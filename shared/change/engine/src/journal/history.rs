@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
+
 //! Reconstructs the state of runs from the events in their journals.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -57,6 +58,9 @@ pub struct Run {
     pub aside_dir: Option<String>,
     /// The original and the current path of everything that was set aside.
     pub set_aside: Vec<(String, String)>,
+    /// By member, whether the data that was set aside is contained in the data that was kept.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub compared: BTreeMap<String, recovery::containment::Containment>,
     /// The id of the member that this run added.
     pub added: Option<MemberId>,
     /// The member's restart policy before the run. `Some` also shows that its configuration was saved.
@@ -186,6 +190,10 @@ impl Run {
                 let mut seen = BTreeSet::new();
                 self.set_aside.retain(|pair| seen.insert(pair.clone()));
             }
+            Event::Compared {
+                member,
+                containment,
+            } => drop(self.compared.insert(member, containment)),
             Event::Added { id, .. } => self.added = Some(id),
             Event::Finished { outcome } => self.outcome = Some(outcome),
             Event::Disarmed { .. } => {}

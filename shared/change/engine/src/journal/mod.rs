@@ -13,4 +13,4 @@ pub use event::{Entry, Event, Outcome};
 pub use history::{Run, load_runs, parse};
 pub(crate) use location::directory_with;
 pub use location::runs_directory;
-pub use unfinished::unfinished_runs;
+pub use unfinished::{ended_run_of, unfinished_runs};

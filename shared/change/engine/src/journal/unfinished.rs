@@ -35,6 +35,7 @@ pub fn unfinished_runs(observation: &Observation) -> Vec<UnfinishedRun> {
         };
         UnfinishedRun {
             title: run.title(),
+            needs_quorum: run.operation == Kind::Replace && state != RunState::Running,
             member: Some(run.member).filter(|it| it != Run::ALL_MEMBERS),
             id: run.run,
             state,
@@ -64,4 +65,14 @@ fn was_abandoned(run: &Run, observation: &Observation) -> bool {
     run.operation == Kind::Recover
         && has_locked
         && hosts.all(|host| host.is_some_and(|it| it.recovery_run.as_ref() != Some(&run.run)))
+}
+
+/// Returns the run of a lock, if this machine's journal shows that the process which took the lock has ended.
+pub fn ended_run_of(
+    holder: &member_manager::view::LockHolder,
+    runs_dir: &std::path::Path,
+) -> Option<Run> {
+    let mut runs = load_runs(runs_dir).ok()?.into_iter();
+    let run = runs.find(|run| run.run == holder.run && run.tokens.contains(&holder.token))?;
+    (!is_in_use(runs_dir, &run.run).ok()?).then_some(run)
 }

@@ -10,6 +10,7 @@
 //! | Plain etcd | `DATA_DIR/member` | `DATA_DIR/member/snap/db` |
 //! | Nested (RKE2, k3s) | `DATA_DIR/etcd` | `DATA_DIR/etcd/member/snap/db` |
 
+use etcd_files::contents::Location;
 use model::EtcdConfig;
 
 use super::tls_files;
@@ -96,6 +97,13 @@ impl DataPaths {
 
     pub fn database(&self) -> String {
         self.database_in(&self.member_dir())
+    }
+
+    pub fn location(&self) -> Location {
+        Location::Member {
+            snap_dir: self.snap_dir().into(),
+            wal_dir: self.wal().into(),
+        }
     }
 
     pub fn snap_dir(&self) -> String {

@@ -59,6 +59,10 @@ impl HelperRunner for DockerRunner<'_> {
             .await
     }
 
+    async fn machine(&self) -> Result<Arc<dyn Machine>, NodeError> {
+        self.start_dedicated_helper().await
+    }
+
     async fn program_version(&self, program: &str) -> Result<String, NodeError> {
         let is_suitable = |helper: &HelperContainer| helper.image == self.image;
         self.request(is_suitable, async |runner| {

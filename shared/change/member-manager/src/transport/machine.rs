@@ -96,6 +96,10 @@ impl HelperRunner for MachineRunner {
         &self.description
     }
 
+    async fn machine(&self) -> Result<Arc<dyn Machine>, NodeError> {
+        Ok(Arc::clone(&self.machine))
+    }
+
     fn is_concurrent(&self) -> bool {
         true
     }

@@ -161,6 +161,12 @@ impl HelperRunner for PodRunner {
         runner.parse_output(&output)
     }
 
+    async fn machine(&self) -> Result<Arc<dyn machine::Machine>, NodeError> {
+        let spec = self.spec(self.pod_name(), &["wait"], Some(POD_LIFETIME_SECONDS));
+        let pod = HelperPod::start(&self.api, &spec, &self.helper_binary).await?;
+        Ok(pod.connect_agent(&["agent"], DEADLINE).await?)
+    }
+
     async fn program_version(&self, program: &str) -> Result<String, NodeError> {
         // Find the image's `PATH` in the first 64 KiB of the helper's own environment.
         let args = ["cat", "/proc/self/environ", "0", "65536"];

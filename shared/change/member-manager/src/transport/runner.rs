@@ -3,7 +3,10 @@
 //! The interface for running the node helper, a static binary that performs file operations on a
 //! node. `shared/on-node/helper/program/src/commands` documents its commands.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
+use machine::Machine;
 use node_helper::{Kind, Outcome, Stat};
 
 use crate::NodeError;
@@ -18,6 +21,14 @@ pub trait HelperRunner {
     /// line of output, including that of a failed command. The helper can read `content` at
     /// [`HELPER_INPUT`](machine::HELPER_INPUT).
     async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError>;
+
+    /// A connection on which the inspector can read the member's files.
+    async fn machine(&self) -> Result<Arc<dyn Machine>, NodeError> {
+        Err(NodeError::unexpected(
+            self.description(),
+            "the inspector cannot run there",
+        ))
+    }
 
     /// Runs commands that must succeed, and returns their output.
     async fn query(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {

@@ -30,6 +30,7 @@ impl Defrag {
         let members = Vec::from_iter(view.voters().map(|member| self.plan_json(member)));
         let alarm = ("alarm", "NOSPACE, so etcd rejects writes".to_owned());
         Summary {
+            differences: Vec::new(),
             schema: "kubectl-etcd/defrag-plan/v1",
             cluster_id: self.observation.cluster_id,
             title: match cluster.as_str() {

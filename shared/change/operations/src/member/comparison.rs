@@ -1,122 +1,167 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Compares the files of a member that is down or has left the cluster with the cluster's data.
+//! Decides when a replacement or a removal compares its member's data, and records the result.
 
-use std::rc::Rc;
-
-use diagnosis::blockers::would_fail;
-use diagnosis::view::{ClusterView, InitialPeers, Responder};
-use engine::Context;
-use engine::target::ResolvedTarget;
-use member_manager::MemberManager;
+use base::error::ShownError;
+use diagnosis::view::ClusterView;
+use diff_report::Difference;
+use engine::journal::Event;
+use engine::{Context, Options, StepId};
 use member_manager::view::RuntimeState;
+use planner::RefusalId;
+use recovery::containment::Containment;
 
-use super::state::{ProcessState, TargetState};
-use crate::member_files::divergence::{DivergedFileSummary, compare_logs, read_file_summary};
+use super::state::TargetState;
+use crate::member_files::comparison::{Basis, DataComparison, Subject};
+use crate::member_files::losses;
 
-const NOT_COMPARED: &str = "Its files could not be fully compared with the cluster's. If it ran alone, or a member was \
-    restored or forced, its old data may hold writes that the cluster lacks.";
+/// What is known of the data that is to be set aside.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct OldData {
+    /// `None` if there is no such data, or its node was not reached.
+    pub comparison: Option<DataComparison>,
+    pub difference: Option<Difference>,
+    /// Whether the comparison was made while this run kept etcd from opening the files.
+    is_final: bool,
+}
 
-impl TargetState {
-    /// Looks for writes that only this member has, before its data is set aside. The refusals read the
-    /// results from `file_summary`, `unreplicated_writes` and `may_be_forced_out`.
-    pub(crate) async fn compare_files(&mut self, context: &Context, node: &Rc<dyn MemberManager>) {
-        // A resumed run compared the files before it began.
-        if self.unfinished_run.is_some() {
-            return;
-        }
-        let resolved = ResolvedTarget {
-            target: self.target.clone(),
-            process: None,
-        };
-        let Some(identity) = self.node.data.identity else {
-            // Without a log, only the database's revision can show that the member is ahead.
-            if self.node.data.member_present {
-                self.file_summary =
-                    read_file_summary(context, &self.observation, &resolved, Rc::clone(node)).await;
-                let has_keys = self
-                    .file_summary
-                    .as_ref()
-                    .is_some_and(|it| it.revision > Some(1));
-                self.comparison_note = has_keys.then_some(NOT_COMPARED);
-            }
-            return;
-        };
-        let (observation, view) = (&self.observation, self.view());
-        let is_of_other_cluster = Some(identity.cluster) != observation.cluster_id;
-        let is_separate =
-            is_of_other_cluster || view.responder(&self.target) == Responder::OtherCluster;
-        let is_removed = view.member(identity.member).is_none();
-        // A member that ran alone can rejoin with its own writes still in its log.
-        let may_have_rejoined = view.has_wrong_data(identity.member);
-        let mut is_compared = true;
-        let mut has_logged_writes = false;
-        if is_separate || self.may_hide_other_data() {
-            let summary = read_file_summary(context, observation, &resolved, Rc::clone(node)).await;
-            is_compared = summary.is_some();
-            has_logged_writes = summary.as_ref().is_some_and(|it| it.writes > Some(0));
-            self.file_summary = Some(DivergedFileSummary {
-                // An empty database is at revision 1.
-                has_answered_empty: self.live_revision() == Some(1),
-                ..summary.unwrap_or_default()
-            });
-        }
-        if !is_separate && (is_removed || may_have_rejoined || has_logged_writes) {
-            let id = identity.member;
-            let applied = self.file_summary.as_ref().map_or(0, |it| it.applied_index);
-            let logs = compare_logs(
-                context,
-                observation,
-                &resolved,
-                id,
-                applied,
-                Rc::clone(node),
-            )
-            .await;
-            let logs = logs.unwrap_or_default();
-            self.unreplicated_writes = logs.own_writes;
-            if is_removed && !logs.shows_removal {
-                let summary = read_file_summary(context, observation, &resolved, Rc::clone(node));
-                self.may_be_forced_out = summary
-                    .await
-                    .is_some_and(|it| may_be_forced_out(&it, &ClusterView::new(observation)));
-            }
-            // If the member has wrong data, the difference can stem from any past write, so the compared WALs
-            // must cover the whole history. Otherwise a voter's WAL only has to cover the member's.
-            is_compared &= logs.covers_history || (logs.covers_log && !may_have_rejoined);
-        }
-        self.comparison_note = (!is_compared).then_some(NOT_COMPARED);
+impl OldData {
+    pub fn containment(&self) -> Option<&Containment> {
+        Some(&self.comparison.as_ref()?.judgement.containment)
     }
 
-    /// Whether the member's data may differ from the cluster's although its member and cluster ids match.
-    /// Only its files can show such a difference.
-    fn may_hide_other_data(&self) -> bool {
-        let view = self.view();
-        let member = view.member_of(&self.target);
-        let is_healthy = member.is_some_and(|member| member.health.is_healthy());
-        // A stopped member may have been restored from a later backup.
-        let is_stopped = self.node.runtime == RuntimeState::Stopped;
-        // A member whose settings name no peers serves clients alone after its data is wiped. It panics once
-        // the leader reaches it.
-        let may_have_run_alone =
-            !is_healthy && view.initial_peers(&self.node.settings) == InitialPeers::NoPeers;
-        // A member that is kept down may have different data too.
-        let is_damaged = member.is_some_and(|member| member.has_logged_damaged_files());
-        let has_unexplained_crashes =
-            self.process_state() == ProcessState::CrashLooping && !is_damaged;
-        let cannot_start = member.is_some_and(|member| would_fail(&view, member).is_some());
-        let must_not_start = member.is_some_and(|member| view.must_stay_stopped(member));
-        let is_silent = view.responder(&self.target) == Responder::Nobody;
-        let is_kept_down = is_silent && (has_unexplained_crashes || cannot_start || must_not_start);
-        self.data_matches_entry() && (is_stopped || is_kept_down || may_have_run_alone)
+    /// A sentence for the plan, if the data could not be compared and no refusal says so.
+    pub fn note(&self) -> Option<String> {
+        let unknown = self
+            .containment()
+            .filter(|result| matches!(result, Containment::Unknown { sign: None, .. }))?;
+        Some(format!(
+            "So far, {}. The comparison is repeated before the member is removed.",
+            unknown.describe("this member", "the cluster")
+        ))
+    }
+
+    /// The differences that a plan shows. Without consent, the choices of the refusal show them.
+    pub fn accepted_differences(&self, options: &Options) -> Vec<Difference> {
+        self.difference
+            .iter()
+            .filter(|_| options.overrides(RefusalId::MoreDataThanHere))
+            .cloned()
+            .collect()
     }
 }
 
-/// Whether an unlisted member with these `files` may have lost writes to `--force-new-cluster`. That flag
-/// removes every member but one, so two former peers that are still listed rule it out.
-fn may_be_forced_out(files: &DivergedFileSummary, view: &ClusterView<'_>) -> bool {
-    let peers = files.members.iter();
-    let still_listed = peers.filter(|it| view.member(it.id).is_some()).count();
-    let has_data = files.writes != Some(0) || files.revision > Some(1);
-    has_data && !files.members.is_empty() && still_listed < 2
+impl TargetState {
+    fn subject<'a>(&'a self, context: &'a Context) -> Option<Subject<'a>> {
+        let view = ClusterView::new(&self.observation);
+        Some(Subject {
+            context,
+            view,
+            target: &self.target,
+            node: context.node.as_deref()?,
+            node_view: &self.node,
+        })
+    }
+
+    /// Compares the member's data with the cluster's. The refusals read the result from `old_data`.
+    pub(crate) async fn compare_data(&mut self, context: &Context) {
+        let (data, run) = (&self.node.data, context.run());
+        // A separate log directory is renamed after the rest, which was compared together with it.
+        let has_files = data.member_present
+            || data.in_container_layer
+            || (data.wal_present && run.furthest < Some(StepId::SetAside));
+        let is_new = self.unfinished_run.is_some()
+            && (self.has_successor_data() || data.in_container_layer && self.runs_successor());
+        let earlier = std::mem::take(&mut self.old_data).comparison;
+        let Some(subject) = self.subject(context).filter(|_| has_files && !is_new) else {
+            return;
+        };
+        let comparison = Box::pin(subject.compare(earlier)).await;
+        let needs_consent = comparison.judgement.containment.needs_consent();
+        self.old_data.comparison = Some(comparison);
+        if needs_consent {
+            self.list_differences(context).await;
+        }
+    }
+
+    pub(crate) async fn list_differences(&mut self, context: &Context) {
+        if let (Some(subject), Some(comparison), None) = (
+            self.subject(context),
+            &self.old_data.comparison,
+            &self.old_data.difference,
+        ) {
+            self.old_data.difference = Box::pin(subject.difference(comparison)).await;
+        }
+    }
+
+    /// Repeats the comparison during a run if it can now show more: because the snapshot exists, or because the
+    /// member was stopped. Writes the result to the journal.
+    pub(crate) async fn compare_data_again(&mut self, context: &Context) -> Result<(), ShownError> {
+        let is_final = self.node.runtime != RuntimeState::Running
+            && !self.node.restarts_by_itself
+            && self.node.data.locked_by_us;
+        let has_basis = self
+            .old_data
+            .comparison
+            .as_ref()
+            .is_some_and(|it| !matches!(it.basis, Basis::Revision));
+        if self.old_data.is_final && is_final {
+            return Ok(());
+        }
+        if !has_basis || is_final || context.run().step > Some(StepId::Stop) {
+            let _progress =
+                context.progress("comparing the member's data with the cluster's", None);
+            self.compare_data(context).await;
+        }
+        let (member, run) = (self.target.name.clone(), context.run());
+        if let Some(containment) = self
+            .old_data
+            .containment()
+            .filter(|result| run.compared.get(&member) != Some(result))
+        {
+            context.write_event(Event::Compared {
+                member,
+                containment: containment.clone(),
+            })?;
+        }
+        self.old_data.is_final = is_final;
+        self.old_data
+            .comparison
+            .iter_mut()
+            .filter(|_| is_final)
+            .for_each(DataComparison::close);
+        losses::save(
+            context,
+            &self.old_data.accepted_differences(&context.options),
+        )
+    }
+
+    /// Why a rollback must not start the member that the run stopped. The peers ignore a member of another cluster.
+    pub(crate) fn start_hazard(&self) -> Option<&str> {
+        let is_of_cluster = self
+            .node
+            .data
+            .identity
+            .is_none_or(|stored| Some(stored.cluster) == self.observation.cluster_id);
+        let hazard = self
+            .old_data
+            .comparison
+            .as_ref()?
+            .judgement
+            .start_hazard
+            .as_deref();
+        hazard.filter(|_| is_of_cluster && self.node.runtime == RuntimeState::Stopped)
+    }
+}
+
+/// The lines of the final report about the data that was set aside.
+pub(crate) fn report_facts(context: &Context) -> impl Iterator<Item = (&'static str, String)> {
+    let run = context.run();
+    let compared = (!run.set_aside.is_empty() || !run.compared.is_empty()).then(|| {
+        (
+            "comparison",
+            losses::describe_old_data(Some(&run), &run.member),
+        )
+    });
+    compared.into_iter().chain(losses::fact(&run))
 }

@@ -2,6 +2,6 @@
 
 //! The state of a member that is to be replaced or removed, and the refusals that follow from it.
 
-mod comparison;
+pub(crate) mod comparison;
 pub mod refusals;
 pub mod state;

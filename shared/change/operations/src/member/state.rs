@@ -4,7 +4,6 @@
 //!
 //! That member is the target, and its entry is its item in etcd's member list. The successor is the
 //! new member that a replacement adds on the same node. A run is one resumable operation.
-//! `compare_files`, which sets several fields of [`TargetState`], is in comparison.rs.
 
 use std::sync::Arc;
 
@@ -35,18 +34,12 @@ pub struct TargetState {
     pub node: NodeView,
     /// The other run that holds the lock in etcd.
     pub foreign_lock: Option<LockHolder>,
-    /// How many writes only this member has, according to the WALs. Set by `compare_files`.
-    pub unreplicated_writes: usize,
-    /// Whether `--force-new-cluster` may have removed this member, and no WAL shows what that discarded.
-    pub may_be_forced_out: bool,
+    pub(crate) old_data: super::comparison::OldData,
     /// The ids and names of the other healthy voters when this process first observed the cluster.
     pub planned_survivors: Vec<(MemberId, String)>,
     /// Whether a resumed run found its member unlisted, although it had not begun to remove it.
     pub was_removed_by_others: bool,
-    /// A note for the plan. `compare_files` sets it if the member may have writes that it could not check.
-    pub(crate) comparison_note: Option<&'static str>,
-    /// The target's files before the run. `compare_files` sets it if they may differ from the cluster's data.
-    pub(crate) file_summary: Option<crate::member_files::divergence::DivergedFileSummary>,
+
     /// `None` until the run has begun.
     pub unfinished_run: Option<UnfinishedRun>,
 }
@@ -122,10 +115,7 @@ impl TargetState {
             was_removed_by_others: false,
             foreign_lock: cluster.lock_holder(&observation).await.unwrap_or_default(),
             ca_verifier: cluster.ca_verifier(),
-            unreplicated_writes: 0,
-            may_be_forced_out: false,
-            comparison_note: None,
-            file_summary: None,
+            old_data: Default::default(),
             unfinished_run: None,
             observation,
             target,
@@ -203,11 +193,6 @@ impl TargetState {
 
     pub(crate) fn target_observation(&self) -> Option<&MemberObservation> {
         Some(self.base_candidate().member()?.observed)
-    }
-
-    /// The revision that the target reports, if it responds.
-    pub(crate) fn live_revision(&self) -> Option<i64> {
-        Some(self.target_observation()?.header()?.revision)
     }
 
     /// Classifies the process. The runtime's report takes precedence over the member's response.

@@ -2,7 +2,8 @@
 
 //! Reads a member's database and log, on its node or from a copy on this machine.
 
-pub mod divergence;
+pub mod comparison;
 pub mod files;
 mod inspect;
+pub mod losses;
 pub mod workspace;

@@ -76,7 +76,12 @@ impl Recovery {
             view.comparison = FileComparison::Differ;
         }
         let mut refusals = Vec::new();
-        for member in self.members.iter().filter(|member| rejoins(member)) {
+        // A replacement has checked its own member, and has since blocked its start.
+        for member in self
+            .members
+            .iter()
+            .filter(|member| rejoins(member) && member.record.replacement.is_none())
+        {
             let mut obstacles = member.node.iter().flat_map(|node| &node.view.obstacles);
             let obstacle = obstacles.find(|obstacle| obstacle.refusal == RefusalId::WouldFail);
             let node_refusal = obstacle.map(obstacle_refusal);

@@ -56,8 +56,12 @@ impl Recovery {
         }
         self.record_shared_revisions();
         let candidates = self.survey().evidence().candidates;
+        self.find_replacements(&candidates);
         for (member, candidate) in self.members.iter_mut().zip(candidates) {
             (member.id, member.record.role) = (candidate.id, candidate.role_after_recovery());
+            if member.record.replacement.is_some() {
+                member.record.role = recovery::Role::Voter;
+            }
         }
         Ok(())
     }
@@ -74,6 +78,7 @@ impl Recovery {
             // Also read the data of the nodes that are configured for this cluster, but are not listed.
             unread.extend(cluster.unlisted_related_members());
         }
+        unread.extend(self.members_being_replaced());
         for known in &self.members {
             unread.retain(|entry| !known.has_any_peer_url(&entry.peer_urls));
         }
@@ -172,7 +177,16 @@ impl Recovery {
             // Reject an unknown `--source` here, because `survey` ignores it.
             self.member_index(name)?;
         }
-        Ok(self.survey().evidence())
+        let mut evidence = self.survey().evidence();
+        evidence.may_overwrite = self.record.choices.overwrite;
+        for (candidate, member) in evidence.candidates.iter_mut().zip(&self.members) {
+            candidate.is_being_replaced = member.record.replacement.is_some();
+        }
+        super::comparison::mark_uncontained(
+            &mut evidence,
+            self.members.iter().map(|member| &member.containment),
+        );
+        Ok(evidence)
     }
 
     /// The position of the member that `--source` names, if it has been found yet.

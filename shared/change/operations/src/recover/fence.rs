@@ -10,6 +10,7 @@ use engine::{Failure, refuse};
 use etcd_api::Endpoint;
 use futures_util::future::join_all;
 use model::ProbeErrorKind;
+use planner::{Command, Operation};
 use planner::{Refusal, RefusalId};
 use recovery::Evidence;
 
@@ -41,7 +42,11 @@ impl Recovery {
         };
         // A single voter that has moved has a quorum, but a recovery may re-create it at its new address.
         let has_moved_alone = view.quorum.voters == 1 && view.have_all_moved();
-        if !has_quorum(&self.observation) || may_be_split || has_moved_alone {
+        if !has_quorum(&self.observation)
+            || may_be_split
+            || has_moved_alone
+            || self.record.choices.overwrite
+        {
             return Ok(());
         }
         refuse(self.working_cluster_refusal(&view, evidence.is_some()))
@@ -53,6 +58,22 @@ impl Recovery {
             "the cluster has a quorum, and the files that were read show no other history"
         } else {
             "the cluster still has a quorum"
+        };
+        let choices = &self.record.choices;
+        if choices.source.is_some() || choices.snapshot.is_some() {
+            let remedy = "to replace the data of a working cluster, add `--overwrite`. This dry run shows what that would undo";
+            return Refusal::new(RefusalId::HasQuorum, sentence, remedy).with_commands([
+                self.rerun_command("recover --dry-run", |flags| flags.overwrite = true)
+            ]);
+        }
+        let replace = |member: &Member| {
+            Command::run(
+                Operation::Replace {
+                    member: member.name().to_owned(),
+                    also_remove: Vec::new(),
+                },
+                &options.access_flags,
+            )
         };
         // `etcd-health` advises `recover --dry-run` for a member that may have data which the majority
         // lost. Pointing back to it would send the user in a circle, so advise replacing that member.
@@ -66,7 +87,7 @@ impl Recovery {
             let remedy = format!(
                 "give {name} the data of the running cluster. Its own files are set aside, not deleted"
             );
-            let command = options.command(&format!("node {name} --even-if-more-data"));
+            let command = replace(member);
             return Refusal::new(RefusalId::HasQuorum, sentence, remedy).with_commands([command]);
         }
         // Likewise, advise adding a member that a forced start has dropped from the list.
@@ -77,10 +98,10 @@ impl Recovery {
         if were_files_read && let Some(member) = reached().find(is_dropped) {
             let name = base::shell::quote(member.name());
             let remedy = format!("add {name} to the running cluster instead");
-            let command = options.command(&format!("node {name}"));
+            let command = replace(member);
             return Refusal::new(RefusalId::HasQuorum, sentence, remedy).with_commands([command]);
         }
-        let remedy = "repair single members as `kubectl etcd-health` advises. To restore a snapshot over a working cluster, stop its members first";
+        let remedy = "repair single members as `kubectl etcd-health` advises. To restore a snapshot over a working cluster, add `--snapshot FILE --overwrite`";
         Refusal::new(RefusalId::HasQuorum, sentence, remedy)
             .with_commands([options.health_command()])
     }

@@ -75,12 +75,23 @@ impl Recovery {
         let evidence_by_source: Vec<_> = sources
             .map(|source| self.survey_for(Some(source)).evidence())
             .collect();
-        let offered = choices(&evidence_by_source, |name| {
-            self.rerun_command("recover --dry-run", |flags| {
-                flags.source = Some(name.to_owned())
-            })
-        });
+        let offered = choices(&evidence_by_source, |name| self.source_command(name, false));
         (!offered.is_empty()).then(|| refusal.with_choices(offered))
+    }
+
+    pub(super) fn source_command(&self, name: &str, accept_data_loss: bool) -> planner::Command {
+        let overwrite = accept_data_loss && diagnosis::view::has_quorum(&self.observation);
+        let line = self.rerun_command("recover", |flags| {
+            (flags.source, flags.overwrite) = (Some(name.to_owned()), overwrite);
+            flags.accept_data_loss |= accept_data_loss;
+        });
+        let data = planner::KeptData::Member {
+            source: name.to_owned(),
+            salvage: self.record.choices.salvage,
+            overwrite,
+            accept_data_loss,
+        };
+        planner::Command::keep(data, &self.context.options.access_flags, line)
     }
 
     /// If the refusal says that newer data would be lost, adds the command with `--accept-data-loss`. That
@@ -115,7 +126,11 @@ impl Recovery {
         for (flag, is_set) in [
             ("--auth-was-off", flags.auth_was_off),
             ("--salvage", flags.salvage),
-            ("--accept-data-loss", flags.accept_data_loss),
+            (
+                "--accept-data-loss",
+                flags.accept_data_loss && !flags.overwrite,
+            ),
+            ("--overwrite", flags.overwrite),
         ] {
             words.extend(is_set.then(|| flag.to_owned()));
         }

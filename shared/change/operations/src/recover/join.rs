@@ -48,6 +48,7 @@ impl Recovery {
         let (client, revision) = self.wait_for_first_member(node).await?;
         let client = client.with_timeout(self.context.options.wait_timeout());
         self.enable_writes(&client, revision).await?;
+        self.close_replacements()?;
         let name = self.first_member().name();
         self.context.note(&format!("{name} accepts writes again"));
         // `save_and_remove_scratch` downloads the recovered snapshot and deletes the node's temporary

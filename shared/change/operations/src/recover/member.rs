@@ -37,6 +37,8 @@ pub(crate) struct Member {
     /// `None` if its files cannot be read.
     pub workspace: Option<Workspace>,
     pub files: MemberFiles,
+    /// How its data relates to the source, if that was compared.
+    pub containment: Option<recovery::containment::Containment>,
     pub unreachable_reason: Option<String>,
     /// Why its node must not be changed.
     pub refusal: Option<Refusal>,

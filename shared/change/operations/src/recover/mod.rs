@@ -8,6 +8,7 @@
 
 mod backups;
 mod checks;
+mod comparison;
 mod distributions;
 mod evidence;
 mod fence;
@@ -28,6 +29,7 @@ mod restore;
 mod rollback;
 mod salvaging;
 mod steps;
+mod takeover;
 
 pub(crate) use open::reach_nodes_of;
 pub use operation::Recovery;

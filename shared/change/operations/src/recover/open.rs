@@ -25,7 +25,8 @@ use crate::restart::Comparison;
 
 impl Recovery {
     /// Plans a new recovery from the members' files, with any reasons to refuse. Changes nothing.
-    pub async fn open(environment: Environment, choices: Choices) -> Result<Self, ShownError> {
+    pub async fn open(mut environment: Environment, choices: Choices) -> Result<Self, ShownError> {
+        super::takeover::reach_replaced_nodes(&mut environment);
         let run = Run::new(Kind::Recover, "recovery");
         let record = Record {
             choices,

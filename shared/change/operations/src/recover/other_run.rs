@@ -82,8 +82,9 @@ impl Recovery {
     }
 
     pub(crate) fn check_locks(&self) -> Result<(), Failure> {
-        for (_, node) in self.reached_nodes() {
+        for (position, node) in self.reached_nodes() {
             if let Some(lock) = &node.view.lock
+                && self.members[position].record.replacement.as_ref() != Some(lock)
                 && !self.has_locked(node)
             {
                 return refuse(self.lock_refusal(lock, node));
@@ -103,7 +104,10 @@ impl Recovery {
         // journal shows that it has not begun to remove a member, and is otherwise abandoned.
         let with_remedy = |remedy| Refusal::new(refusal.id, &refusal.sentence, remedy);
         let can_roll_back = |local: &Run| {
-            local.is_unfinished_with_name(run) && local.furthest < Some(StepId::Remove)
+            local.is_unfinished_with_name(run)
+                && (local.furthest < Some(StepId::Remove)
+                    || local.operation == engine::Kind::Replace
+                        && local.furthest == Some(StepId::Remove))
         };
         let local_runs = load_runs(&options.runs_dir).unwrap_or_default();
         if local_runs.iter().any(can_roll_back) {

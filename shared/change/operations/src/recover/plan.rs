@@ -36,6 +36,7 @@ pub(crate) struct Plan {
     /// The members of the new cluster, in the order in which they start.
     pub members: Vec<String>,
     pub has_cluster_api: bool,
+    pub differences: Vec<diff_report::Difference>,
     pub refusals: Vec<Refusal>,
 }
 
@@ -48,7 +49,10 @@ impl Recovery {
                 let (node, _) = self.first_member().node_and_workspace()?;
                 self.context.run_mut().place = node.view.place.clone();
             }
-            Err(Failure::Refused(refusals)) => {
+            Err(Failure::Refused(mut refusals)) => {
+                for refusal in &mut refusals {
+                    Box::pin(self.complete_choices(refusal)).await;
+                }
                 plan.refusals = self.with_backup_advice(refusals).await
             }
             Err(failure) => return Err(failure.into_error()),
@@ -79,9 +83,18 @@ impl Recovery {
         plan.cluster_id = self.cluster_id_in(&evidence.candidates);
         self.check_locks()?;
         self.check_quorum_is_lost(Some(&evidence))?;
+        if self.record.choices.overwrite
+            && let Ok(Some(holder)) = self.context.cluster.lock_holder(&self.observation).await
+            && engine::journal::ended_run_of(&holder, &self.context.options.runs_dir).is_none()
+        {
+            return refuse(holder.refusal());
+        }
         self.check_members_can_start(&evidence)?;
+        let differences = Box::pin(self.compare_with_source()).await?;
+        let evidence = self.evidence()?;
         // If starting the intact members is enough, the obstacles below do not matter.
         self.check_recovery_is_needed(&evidence)?;
+        plan.differences = differences;
         self.check_nodes()?;
         self.check_certificates(&evidence)?;
         plan.salvage = self.expected_salvage()?;
@@ -155,7 +168,17 @@ impl Recovery {
             ));
         }
         let members = self.members.iter().zip(&evidence.candidates);
-        let stopped = members.filter(|(_, m)| m.is_intact && m.presence == Presence::Down);
+        let is_free = |member: &Member| {
+            self.replacement_of(member).is_none_or(|run| {
+                run.furthest >= Some(engine::StepId::Wait) && member.id == run.added
+            })
+        };
+        let stopped = members.filter(|(member, m)| {
+            m.is_intact
+                && m.presence == Presence::Down
+                && is_free(member)
+                && (m.role == Role::Voter || !m.is_being_replaced)
+        });
         let (managed, others): (Vec<_>, Vec<_>) = stopped
             .map(|(it, _)| it)
             .partition(|it| it.node.is_some() || it.server.is_some());
@@ -265,7 +288,12 @@ impl Recovery {
             // An unknown version ranks last.
             let version = view.etcd_version.map_or((u32::MAX, 0), Version::minor_pair);
             let lacks_database = source.base != BaseData::Member(position);
-            let rank = (version, lacks_database, position);
+            let rank = (
+                version,
+                member.record.replacement.is_some(),
+                lacks_database,
+                position,
+            );
             (rejoins(member) && view.data.wal_dir.is_none()).then_some(rank)
         });
         match ranks.min() {

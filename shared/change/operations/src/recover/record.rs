@@ -27,6 +27,9 @@ pub struct Choices {
     #[serde(default)]
     pub auth_was_off: bool,
     pub accept_data_loss: bool,
+    /// Whether the cluster may still work. It implies `accept_data_loss`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub overwrite: bool,
     pub etcdutl: Option<PathBuf>,
     pub etcd_binary: Option<PathBuf>,
 }
@@ -70,6 +73,9 @@ pub(crate) struct MemberRecord {
     /// The modification time of the member's WAL when the source was chosen.
     pub log_modified: Option<Timestamp>,
     pub has_joined: bool,
+    /// The lock of the member's interrupted replacement, which this recovery finishes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replacement: Option<member_manager::view::LockHolder>,
     /// The source has all of this member's writes up to this revision: while both were running, this member
     /// and the `--source` member returned the same HashKV result for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

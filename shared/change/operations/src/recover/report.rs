@@ -69,7 +69,7 @@ impl Recovery {
                 .chain(missing_data).chain(self.is_restored_by_operator().then(|| "The recovery of RKE2 and k3s is experimental. It was tested against stand-ins only.".to_owned()))
                 .chain(plan.has_cluster_api.then(|| CLUSTER_API_WARNING.to_owned()))
                 .collect(),
-            refusals: plan.refusals.clone(),
+            refusals: plan.refusals.clone(), differences: plan.differences.clone(),
         }
     }
 
@@ -108,6 +108,12 @@ impl Recovery {
                 ("cluster", cluster_id.to_string()),
                 ("old data", old_data),
             ]))
+            .chain(crate::member_files::losses::fact(&self.context.run()))
+            .chain(
+                Some(self.overwritten_snapshot_path())
+                    .filter(|path| path.exists())
+                    .map(|path| ("snapshot from before", path.display().to_string())),
+            )
             .collect(),
             details: json!({
                 "cluster_id": cluster_id,

@@ -78,6 +78,11 @@ impl Recovery {
         self.snapshot_path(&format!("-live-{position}"))
     }
 
+    /// Where to save a snapshot of a working cluster before it is overwritten.
+    pub(super) fn overwritten_snapshot_path(&self) -> PathBuf {
+        self.snapshot_path("-before")
+    }
+
     fn snapshot_path(&self, suffix: &str) -> PathBuf {
         let name = format!("etcd-{}{suffix}.db", self.context.lock_holder.run);
         self.context.options.snapshot_dir().join(name)

@@ -153,6 +153,12 @@ impl Recovery {
         }
         let mut changed_by_others = Vec::new();
         for (position, node) in self.locked_nodes() {
+            // The member stays stopped, and its replacement can be resumed.
+            if let Some(lock) = &self.members[position].record.replacement {
+                node.manager.release().await?;
+                node.manager.lock(lock).await?;
+                continue;
+            }
             if let Some(saved) = self.saved_definition(position)? {
                 let name = self.members[position].name();
                 let has_run_since_stop = self.has_run_since_stop(position).await?;
@@ -188,7 +194,10 @@ impl Recovery {
     /// Lists this run's snapshots. They are kept, because one may be the only sound copy of the data.
     fn report_kept_snapshots(&self) {
         let live = (0..self.members.len()).map(|position| self.live_snapshot_path(position));
-        let paths = live.chain([self.recovered_snapshot_path()]);
+        let paths = live.chain([
+            self.overwritten_snapshot_path(),
+            self.recovered_snapshot_path(),
+        ]);
         for path in paths.filter(|path| path.exists()) {
             self.context.note(&format!(
                 "The snapshot {} was kept. It contains every Secret, so delete it when you no longer need it.",

@@ -50,6 +50,17 @@ impl Recovery {
     /// Locks every node and saves its definition: the container, manifest or unit that runs etcd.
     pub(super) async fn lock(&mut self) -> Result<(), Failure> {
         for (position, node) in self.reached_nodes() {
+            if node.view.lock.is_some()
+                && node.view.lock == self.members[position].record.replacement
+            {
+                if self.replacement_of(&self.members[position]).is_none() {
+                    return Err(Failure::failed(format!(
+                        "the replacement on {} has been resumed meanwhile",
+                        node.view.place
+                    )));
+                }
+                node.manager.release().await?;
+            }
             node.manager.lock(&self.context.lock_holder).await?;
             let runs_dir = self.member_runs_dir(position);
             let journal = Journal::open(&runs_dir, &self.context.lock_holder.run)?;
@@ -62,6 +73,7 @@ impl Recovery {
                 definition.had_displaced_data =
                     member.is_some_and(|m| m.displaced_database().is_some());
                 definition.data_fingerprint = node.view.data.fingerprint;
+                self.inherit_restart_policy(&self.members[position], &mut definition);
                 journal.save_definition(&definition)?;
             }
         }
@@ -80,6 +92,21 @@ impl Recovery {
         let evidence = self.evidence()?;
         self.check_quorum_is_lost(Some(&evidence))?;
         self.check_unreached_are_silent().await?;
+        let view = ClusterView::new(&self.observation);
+        if let Some(voter) = view
+            .voters()
+            .find(|voter| self.record.choices.overwrite && voter.health.is_healthy())
+        {
+            let (client, path) = (
+                self.context.cluster.client(voter.endpoint()).await?,
+                self.overwritten_snapshot_path(),
+            );
+            self.save_snapshot(&client, &path).await?;
+            self.context.note(&format!(
+                "saved a snapshot of the working cluster as {}",
+                path.display()
+            ));
+        }
         for (position, candidate) in evidence.candidates.iter().enumerate() {
             // A running member can still serve a database that was deleted under it.
             let member = &self.members[position];
@@ -143,15 +170,25 @@ impl Recovery {
                 (snapshot, revision, None)
             }
         };
+        let uncontained = Box::pin(self.compare_with_result(source, &snapshot)).await?;
+        super::comparison::mark_uncontained(
+            &mut evidence,
+            self.members.iter().map(|member| &member.containment),
+        );
         let loss = evidence.loss(source, Some(revision));
         let needs_consent = match loss {
             Loss::None => false,
             Loss::AtLeast { .. } => true,
             // An unknown loss is only worse than the confirmed plan if that plan ruled out any loss.
-            Loss::Unknown { .. } => self.record.promised_no_loss,
+            Loss::Unknown { .. } => self.record.promised_no_loss || !uncontained.is_empty(),
         };
         if needs_consent && !self.record.choices.accept_data_loss {
-            let sentence = format!("the result is worse than the plan that you confirmed. {loss}");
+            let list = crate::member_files::losses::fact(&self.context.run())
+                .map(|(_, list)| format!(" It loses {list}"));
+            let sentence = format!(
+                "the result is worse than the plan that you confirmed. {loss}{}",
+                list.unwrap_or_default()
+            );
             if self.resumed_in.is_some() {
                 let remedy = "roll back and choose another source, or use this command if you accept the result above";
                 let resume = format!("{} --accept-data-loss", self.context.resume_command());

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::Removal;
 use crate::member::state::TargetState;
 use crate::nodes;
+use crate::steps::MemberOperation as _;
 
 /// A member that was just added connects within this time, if its process has been started.
 const JOIN_TIME: Duration = Duration::from_secs(5);
@@ -102,9 +103,7 @@ impl Removal {
         removal
             .open_node(&resolved, may_use_pod, is_node_optional)
             .await?;
-        if let Some(node) = &removal.context.node {
-            removal.state.compare_files(&removal.context, node).await;
-        }
+        removal.state.compare_data(&removal.context).await;
         removal.record.stops_member = removal.context.node.is_some();
         let is_loss_confirmed = request.is_prompted || !destroyed.is_empty();
         if removal.access == MachineAccess::Unreachable && is_loss_confirmed {
@@ -164,6 +163,9 @@ impl Removal {
             removal
                 .open_node(&resolved, may_use_pod, is_node_optional)
                 .await?;
+        }
+        if !removal.runs_successor() {
+            removal.state.compare_data(&removal.context).await;
         }
         // If the run never reached the node, the user confirmed its loss when the run began.
         let is_loss_confirmed = !removal.record.stops_member || !destroyed.is_empty();

@@ -7,7 +7,7 @@ use base::error::ShownError;
 use diagnosis::blockers::{Candidate, MachineAccess, cluster_api_refusal};
 use engine::journal::Outcome;
 use engine::{Context, Failure, Operation, Report, Step, StepId, StepText, Steps, Summary};
-use member_manager::view::NodeView;
+
 use member_manager::{JoinSettings, MemberDefinition};
 use model::{ApiServer, ListSource, MemberId};
 use planner::{Refusal, RefusalId};
@@ -218,8 +218,12 @@ impl ClusterOperation for Removal {
 }
 
 impl MemberOperation for Removal {
-    fn node_view(&self) -> &NodeView {
-        &self.state.node
+    fn state(&self) -> &TargetState {
+        &self.state
+    }
+
+    fn state_to_compare(&mut self) -> Option<(&Context, &mut TargetState)> {
+        (!self.runs_successor()).then_some((&self.context, &mut self.state))
     }
 
     /// The id that the user confirmed, if still listed. A new member with the same name or address is spared.

@@ -28,7 +28,7 @@ impl Removal {
             Some(it) => it.health.reason().unwrap_or("it is healthy"),
         };
         let mut facts = vec![("state", status.to_owned())];
-        let mut notes = Vec::from_iter(self.state.comparison_note.map(str::to_owned));
+        let mut notes = Vec::from_iter(self.state.old_data.note());
         if self.access == MachineAccess::Reached {
             facts.push(("process", format!("{}: {}", node.place, node.runtime_text)));
         } else if run.old_id.is_none() {
@@ -78,6 +78,10 @@ impl Removal {
             }),
             notes,
             refusals: self.refusals(),
+            differences: self
+                .state
+                .old_data
+                .accepted_differences(&self.context.options),
             ..Summary::default()
         }
     }
@@ -99,6 +103,9 @@ impl Removal {
         );
         let members = labels(candidate.view.listed().map(|(_, member)| member));
         report.facts.push(("members", members));
+        report
+            .facts
+            .extend(crate::member::comparison::report_facts(&self.context));
         for (_, path) in &run.set_aside {
             report
                 .facts

@@ -68,8 +68,7 @@ impl Repair {
         let mut replacement = replacement
             .begin_anew_if_finished_elsewhere(environment, name)
             .await?;
-        let (context, node) = (&replacement.context, &replacement.node);
-        replacement.state.compare_files(context, node).await;
+        replacement.state.compare_data(&replacement.context).await;
         Ok(Self::Replace(Box::new(replacement)))
     }
 }
@@ -160,7 +159,7 @@ impl Replacement {
         name: &str,
         continuation: Continuation,
     ) -> Result<Self, ShownError> {
-        let replacement = Self::find(environment, name, /* is_reopen */ true).await?;
+        let mut replacement = Self::find(environment, name, /* is_reopen */ true).await?;
         let Self { context, state, .. } = &replacement;
         if state.unfinished_run.is_none() {
             return Err(
@@ -178,6 +177,7 @@ impl Replacement {
             let hint = "pass the same flag again, because the old data is being moved there";
             return Err(ShownError::usage(message).with_hint(hint));
         }
+        replacement.state.compare_data(&replacement.context).await;
         Ok(replacement)
     }
 
@@ -209,10 +209,13 @@ impl Replacement {
     pub(super) fn new(
         mut context: Context,
         node: Rc<dyn MemberManager>,
-        state: TargetState,
+        mut state: TargetState,
         definition: Option<MemberDefinition>,
     ) -> Self {
         context.node = Some(Rc::clone(&node));
+        state
+            .foreign_lock
+            .take_if(|holder| context.may_take_lock_of(holder));
         context.set_peers(&state.observation, &state.target);
         let run = context.run_mut();
         run.place = node.description();

@@ -11,7 +11,7 @@ use diagnosis::view::MemberView;
 use engine::journal::{Event, Outcome};
 use engine::{Context, Failure, Operation, Report, StepId, Steps, Summary};
 use jiff::Timestamp;
-use member_manager::view::NodeView;
+
 use member_manager::{JoinSettings, MemberDefinition, MemberManager, RunRecord};
 use model::MemberId;
 use planner::Refusal;
@@ -161,8 +161,12 @@ impl ClusterOperation for Replacement {
 }
 
 impl MemberOperation for Replacement {
-    fn node_view(&self) -> &NodeView {
-        &self.state.node
+    fn state(&self) -> &TargetState {
+        &self.state
+    }
+
+    fn state_to_compare(&mut self) -> Option<(&Context, &mut TargetState)> {
+        (!self.is_rejoin).then_some((&self.context, &mut self.state))
     }
 
     fn ids_to_remove(&self) -> Vec<MemberId> {

@@ -52,7 +52,7 @@ impl Replacement {
             facts.push(("loses", loss));
         }
         let mut notes = node.notes.clone();
-        notes.extend(self.state.comparison_note.map(str::to_owned));
+        notes.extend(state.old_data.note());
         if let Some(why) = &node.data.identity_error
             && state.entry().is_none()
             && state.unfinished_run.is_none()
@@ -90,6 +90,7 @@ impl Replacement {
             }),
             notes,
             refusals: self.refusals(),
+            differences: state.old_data.accepted_differences(&self.context.options),
             ..Summary::default()
         }
     }
@@ -150,6 +151,9 @@ impl Replacement {
                 .facts
                 .push(("old data", format!("{path} in {}", state.node.place)));
         }
+        report
+            .facts
+            .extend(crate::member::comparison::report_facts(&self.context));
         match self.api_server_status.clone() {
             Some(Ok(status)) => report.facts.push(("Kubernetes", status)),
             Some(Err(status)) => report.warnings.push(status),

@@ -11,6 +11,7 @@ use planner::{Refusal, RefusalId};
 use super::files::add_node_facts;
 use crate::abandon::lock_file_refusal;
 use crate::member::refusals::certificate::validity_problem;
+use crate::member_files::comparison::Subject;
 use crate::nodes::ReachedNode;
 use crate::recover::Recovery;
 
@@ -34,11 +35,32 @@ pub(crate) async fn check_start(
 ) -> Result<NodeView, Failure> {
     node.manager.clear_cache();
     let node_view = node.manager.observe().await?;
-    if let Some(holder) = &node_view.lock {
+    if let Some(holder) = node_view
+        .lock
+        .as_ref()
+        .filter(|holder| !has_started_successor(context, holder))
+    {
         return refuse(lock_file_refusal(holder, &node_view, &context.options));
     }
 
-    let position = add_node_facts(context, &mut observation, target, node, &node_view).await;
+    let view = ClusterView::new(&observation);
+    let mut judgement = None;
+    if view.may_start_members()
+        && view
+            .member_of(target)
+            .is_some_and(|member| !member.observed.answered())
+    {
+        let subject = Subject {
+            context,
+            view,
+            target,
+            node: &*node.manager,
+            node_view: &node_view,
+        };
+        judgement = Some(Box::pin(subject.compare(None)).await.judgement);
+    }
+    let shares_history = judgement.as_ref().is_some_and(|it| it.shares_history);
+    let position = add_node_facts(&mut observation, target, node, &node_view, shares_history).await;
     let mut view = ClusterView::new(&observation);
     let mut members = view.members.iter();
     let Some(member) = members
@@ -53,7 +75,19 @@ pub(crate) async fn check_start(
     if let Some(comparison) = comparison {
         view.comparison.clone_from(&comparison.files);
     }
-    let refusals = Vec::from_iter(view.start_refusal(&member));
+    let in_data = judgement
+        .and_then(|it| it.start_hazard)
+        .filter(|_| view.start_safety(&member).hazard().is_none())
+        .map(|why| {
+            let remedy = "Replace it instead. That command asks first if writes could be lost.";
+            Refusal::new(
+                RefusalId::StartUnsafe,
+                format!("{} must not be started: {why}", target.name),
+                remedy,
+            )
+            .with_commands([view.replace_command(&member, &[])])
+        });
+    let refusals = Vec::from_iter(in_data.or_else(|| view.start_refusal(&member)));
     Failure::check_refusals(context.options.mark_overridden(refusals))?;
 
     // A running member may have other files open than those with which it would start.
@@ -123,4 +157,15 @@ pub(super) fn unsafe_restart(view: &ClusterView<'_>, target: &Target, why: &str)
     let remedy = "Correct that first, and do not restart it until then.";
     Refusal::new(RefusalId::StartUnsafe, sentence, remedy)
         .with_commands([view.commands().health_command()])
+}
+
+/// Whether the lock is that of an interrupted replacement whose new member was already started.
+pub(crate) fn has_started_successor(
+    context: &Context,
+    holder: &member_manager::view::LockHolder,
+) -> bool {
+    let run = engine::journal::ended_run_of(holder, &context.options.runs_dir);
+    run.is_some_and(|run| {
+        run.operation == engine::Kind::Replace && run.furthest >= Some(engine::StepId::Wait)
+    })
 }

@@ -4,23 +4,22 @@
 
 use std::sync::Arc;
 
-use cluster::access::{log_has_entry, read_storage};
+use cluster::access::read_storage;
 use diagnosis::view::{ClusterView, Target};
-use engine::Context;
-use etcd_files::EntryId;
+
 use machine::Machine;
 use member_manager::view::NodeView;
 use model::{MemberObservation, Observation, ProcessKind, ProcessObservation, ProcessState};
 
-use crate::nodes::{self, ReachedNode};
+use crate::nodes::ReachedNode;
 
 /// Adds the target's files and its next settings to `observation`, and returns its position there.
 pub(crate) async fn add_node_facts(
-    context: &Context,
     observation: &mut Observation,
     target: &Target,
     node: &ReachedNode,
     node_view: &NodeView,
+    shares_history: bool,
 ) -> usize {
     let view = ClusterView::new(observation);
     let observed = view.member_of(target).map(|it| it.observed);
@@ -52,11 +51,9 @@ pub(crate) async fn add_node_facts(
         host.storage = Some(read_storage(machine.as_ref(), data_dir, wal_dir).await);
     }
     if let Some(raft) = host.storage.as_mut().and_then(|it| it.raft.as_mut())
-        && let Some(entry) = raft
-            .last_committed
-            .filter(|_| needs_files && raft.is_in_leader_log.is_none())
+        && shares_history
     {
-        raft.is_in_leader_log = leader_has_entry(context, &view, entry).await;
+        raft.is_in_leader_log.get_or_insert(true);
     }
 
     match position {
@@ -76,25 +73,6 @@ async fn machine_with_data(node: &ReachedNode, node_view: &NodeView) -> Option<A
         .await
         .ok()?
         .or_else(|| node.machine.clone())
-}
-
-async fn leader_has_entry(
-    context: &Context,
-    view: &ClusterView<'_>,
-    entry: EntryId,
-) -> Option<bool> {
-    let leader = nodes::resolve_member(view.current_leader()?);
-    let request = nodes::open_request(context, view.observation, &leader);
-    let node = nodes::try_open(context, &request, /* may_use_pod */ false)
-        .await
-        .ok()??;
-    let node_view = node.manager.observe().await.ok()?;
-    let machine = machine_with_data(&node, &node_view).await?;
-    let data = node_view.data;
-    let wal_dir = data
-        .wal_dir
-        .unwrap_or_else(|| format!("{}/member/wal", data.data_dir));
-    log_has_entry(machine.as_ref(), &wal_dir, entry).await
 }
 
 /// Describes a member whose container an interrupted run has renamed, so that no observation shows it.

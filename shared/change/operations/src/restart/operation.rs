@@ -134,6 +134,8 @@ impl Restart {
                 .unwrap_or_default(),
             Some(_) => None,
         };
+        let holder = holder
+            .filter(|it| !self.record.restart.is_empty() || !self.context.may_take_lock_of(it));
         self.refusals.extend(holder.map(|it| it.refusal()));
         for target in Vec::from_iter(self.record.members().cloned()) {
             match self.check_member(&target).await {

@@ -16,6 +16,8 @@ use member_manager::{JoinSettings, MemberDefinition, RunRecord};
 use model::MemberId;
 use planner::{Refusal, RefusalId};
 
+use crate::member::state::TargetState;
+
 pub(crate) use prepare::{Lock, MoveLeader, Observe, Save};
 #[cfg(test)]
 pub(crate) use retire::stale_alarms;
@@ -75,7 +77,14 @@ pub(crate) trait ClusterOperation: Operation {
 /// An operation that takes one member out of the cluster.
 pub(crate) trait MemberOperation: ClusterOperation {
     /// The member's node as last observed.
-    fn node_view(&self) -> &NodeView;
+    fn node_view(&self) -> &NodeView {
+        &self.state().node
+    }
+
+    fn state(&self) -> &TargetState;
+
+    /// `None` if a recovery has already decided about the member's data.
+    fn state_to_compare(&mut self) -> Option<(&Context, &mut TargetState)>;
 
     /// The members that are still to be removed from etcd's list, the target first.
     fn ids_to_remove(&self) -> Vec<MemberId>;
@@ -104,7 +113,9 @@ pub(crate) trait MemberOperation: ClusterOperation {
         let context = self.context();
         // Nothing is known about the data of a node that was not reached.
         context.node.as_ref()?;
-        let reason = reason_not_to_restart(context, self.definition()?, self.node_view())?;
+        let saved = self.definition()?;
+        let in_data = self.state().start_hazard().filter(|_| saved.was_running);
+        let reason = reason_not_to_restart(context, saved, self.node_view()).or(in_data)?;
         let (name, options) = (context.run().member, &context.options);
         let next = match self.node_view().runtime {
             RuntimeState::Running => format!("Check the cluster:\n  {}", options.health_command()),

@@ -34,6 +34,21 @@ fn stays_down(view: &NodeView) -> bool {
     matches!(view.runtime, RuntimeState::Stopped | RuntimeState::Absent) && !view.restarts_by_itself
 }
 
+/// Refuses unless the member's data is contained in the cluster's, nothing suggests otherwise, or the user consents.
+async fn check_old_data(operation: &mut impl MemberOperation) -> Result<(), Failure> {
+    let Some((context, state)) = operation.state_to_compare() else {
+        return Ok(());
+    };
+    state.compare_data_again(context).await?;
+    let needs_consent = state
+        .old_data
+        .containment()
+        .is_some_and(|result| result.needs_consent());
+    let mut refusals = operation.refusals();
+    refusals.retain(|refusal| needs_consent && refusal.id == planner::RefusalId::MoreDataThanHere);
+    Failure::check_refusals(refusals)
+}
+
 impl Stop {
     async fn stop(&self, operation: &mut impl MemberOperation) -> Result<(), Failure> {
         operation.context().check_before_change().await?;
@@ -70,6 +85,7 @@ impl<O: MemberOperation> Step<O> for Stop {
     }
 
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
+        check_old_data(operation).await?;
         // During the earlier steps, the member may have recovered, or another may have failed.
         operation.recheck().await?;
         // Another process that resumed the same operation may have stopped the member meanwhile.
@@ -108,6 +124,7 @@ impl<O: MemberOperation> Step<O> for RemoveMembers {
     }
 
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
+        check_old_data(operation).await?;
         operation.recheck().await?;
         // Somebody may have started the member again, or the helper that held its database may be gone.
         if let Some(stop) = &self.earlier_stop
@@ -122,6 +139,10 @@ impl<O: MemberOperation> Step<O> for RemoveMembers {
                             Swarm), then resume.";
                 return Err(Failure::failed_with_hint(message, hint));
             }
+            if let Some((context, state)) = operation.state_to_compare() {
+                state.compare_data(context).await;
+            }
+            check_old_data(operation).await?;
         }
         for id in operation.ids_to_remove() {
             remove_member(operation, id).await?;
@@ -234,6 +255,7 @@ impl<O: MemberOperation> Step<O> for SetAside {
     }
 
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
+        check_old_data(operation).await?;
         let context = operation.context();
         context.check_before_change().await?;
         for (from, to) in self.node.set_aside(&self.stamp).await? {

@@ -98,7 +98,17 @@ impl ClusterView<'_> {
                 Remedy::new(Need::DataChoice, [], text, [self.recover_dry_run_command()]);
             return finding;
         }
-        let choices = histories
+        // A higher revision is no reason to prefer a history.
+        let mut ordered = histories.clone();
+        ordered.sort_by_key(|history| {
+            (
+                !histories
+                    .iter()
+                    .all(|other| history.has_all_writes_of(other)),
+                history.names(),
+            )
+        });
+        let choices = ordered
             .iter()
             .map(|history| self.recovery_choice_with_loss(history));
         finding.remedy = Remedy::new(
@@ -107,7 +117,7 @@ impl ClusterView<'_> {
             self.choice_introduction(),
             [],
         );
-        finding.with_choices(choices)
+        self.with_listing_hint(finding).with_choices(choices)
     }
 
     /// Offers two choices: replace the member as `finding` advises, or recover from its data.
@@ -116,7 +126,7 @@ impl ClusterView<'_> {
         finding: Finding,
         member: &MemberView<'_>,
     ) -> Finding {
-        let name = member.label();
+        let (finding, name) = (self.with_listing_hint(finding), member.label());
         let label = format!("Keep the data of the running cluster, and replace {name}.");
         let replace = Choice::new(label, finding.remedy.commands.clone());
         if let Some(of_member) = self.history_of(member)
@@ -134,6 +144,15 @@ impl ClusterView<'_> {
             replace.with_loss(format!("any writes that only {name} has")),
             recover.with_loss("any writes that only the running cluster has"),
         ])
+    }
+
+    /// A check does not read every key.
+    fn with_listing_hint(&self, mut finding: Finding) -> Finding {
+        finding.remedy.caveat = Some(format!(
+            "`{} --dry-run` lists the objects that each choice loses.",
+            self.commands().repair_command()
+        ));
+        finding
     }
 
     /// The text above the choices. It recommends the newest history if that has every write.
@@ -154,7 +173,7 @@ impl ClusterView<'_> {
     fn recovery_choice_with_loss(&self, history: &History<'_>) -> Choice {
         let mut others = self.histories();
         others.retain(|other| !other.has_member(history.most_advanced()));
-        let data = format!("{} (revision {})", history.names(), history.revision());
+        let data = history.names();
         self.recovery_choice(history.most_advanced(), &data)
             .with_loss(describe_loss(history, &others))
     }

@@ -334,7 +334,7 @@ fn a_choice_that_loses_no_write_keeps_those_of_every_other_choice() {
             continue;
         }
         let outcomes = Vec::from_iter(incident.outcomes().skip(1));
-        let name_as_command = str::to_owned;
+        let name_as_command = |name: &str| name.to_owned().into();
         let offered = choices(&outcomes, name_as_command);
         let kept = Vec::from_iter(offered.iter().map(|choice| {
             let mut members = outcomes[0].candidates.iter();

@@ -33,6 +33,8 @@ pub(super) struct LeafReader<'g, 'a> {
     /// How many more bytes of overflow pages may be read. This budget starts at the size of the file. Real
     /// pages do not overlap, so only wrong headers can use it up.
     overflow_bytes_left: u64,
+    /// How much of the last record of a leaf is read.
+    pub(super) head_bytes: u64,
 }
 
 impl<'g, 'a> LeafReader<'g, 'a> {
@@ -41,6 +43,7 @@ impl<'g, 'a> LeafReader<'g, 'a> {
             context,
             reader: ReadAheadBuffer::new(context.source),
             overflow_bytes_left: context.source.len(),
+            head_bytes: HEAD_BYTES,
         }
     }
 
@@ -75,6 +78,7 @@ impl<'g, 'a> LeafReader<'g, 'a> {
 
     /// Returns a leaf's bytes and element count, or `None` if it is unreadable or has no wanted key.
     fn leaf(&mut self, page: u64, is_wanted: impl Fn(&[u8]) -> bool) -> Option<(&[u8], u16)> {
+        let head_bytes = self.head_bytes;
         let first_page = self.read(page, 0)?;
         let header = PageHeader::parse(first_page)?;
         let elements = revision_elements(first_page, header.count);
@@ -87,7 +91,7 @@ impl<'g, 'a> LeafReader<'g, 'a> {
         let ends = elements.map(|element| {
             element
                 .end_offset()
-                .min(element.value_offset() + HEAD_BYTES)
+                .min(element.value_offset() + head_bytes)
         });
         let needed_bytes = ends.max()?;
         let page_bytes = self.context.page_bytes;

@@ -11,4 +11,4 @@ mod search;
 mod unlinked;
 
 pub(crate) use lost::find_lost_data;
-pub(crate) use unlinked::visit_unlinked_records;
+pub(crate) use unlinked::{visit_all_leaves, visit_unlinked_records};

@@ -31,3 +31,21 @@ pub(crate) fn visit_unlinked_records(
         }
     }
 }
+
+/// Visits the whole records of every page that can be read as a leaf, even if its header is partly damaged.
+pub(crate) fn visit_all_leaves(
+    context: &WalkContext<'_>,
+    is_wanted: impl Fn(&[u8]) -> bool,
+    mut visit: impl FnMut(Revision, KeyValue<'_>),
+) {
+    let mut reader = LeafReader::new(context);
+    reader.head_bytes = u32::MAX.into();
+    for page in searchable_pages(context) {
+        if reader
+            .header(page)
+            .is_some_and(|header| header.id == page || header.kind() == PageKind::Leaf)
+        {
+            reader.visit_records(page, &is_wanted, &mut visit);
+        }
+    }
+}

@@ -50,9 +50,8 @@ impl WalScan {
                 Some((0, _)) => WalHistory::from_first_segment(),
                 _ => WalHistory::default(),
             },
-            crc: 0,
-            last_hashed_password: None,
             first_segment,
+            ..Self::empty()
         };
         let own_member_id = report.identity.map_or(0, |identity| identity.member_id);
         for segment in report.segments.iter().skip(first_segment) {
@@ -88,7 +87,16 @@ impl WalScan {
         Ok(())
     }
 
-    fn add_entry(&mut self, entry: &FullEntry) -> io::Result<()> {
+    pub(crate) fn empty() -> Self {
+        Self {
+            history: WalHistory::default(),
+            crc: 0,
+            first_segment: 0,
+            last_hashed_password: None,
+        }
+    }
+
+    pub(crate) fn add_entry(&mut self, entry: &FullEntry) -> io::Result<()> {
         let (index, term, data) = (entry.index, entry.term, entry.data.as_slice());
         let is_member_change = entry.kind == ENTRY_CONF_CHANGE;
         let is_internal = is_member_change || self.note_request(entry);

@@ -7,6 +7,7 @@
 //! | `member SNAP_DIRECTORY WAL_DIRECTORY FILE…` | A `MemberSummary`, if every FILE can be read |
 //! | `database FILE` | A `DatabaseSummary` |
 //! | `log DIRECTORY` | The `WalHistory`, or `null` if the log has a fault |
+//! | `contents` | The answer to a `Location` and a `Query`, which are one line of JSON on standard input |
 //! | `describe DATA_DIRECTORY WAL_DIRECTORY` | Sentences about the damage |
 //! | `raft SEGMENT DATABASE` | The `WalTail` and the `DatabaseState` |
 //! | `members SNAP_DIRECTORY WAL_DIRECTORY` | The member list, read without the database |
@@ -27,6 +28,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::task::{Context, Poll, Waker};
 
+use etcd_files::contents::{Contents, Query};
 use etcd_files::{
     CheckOptions, DatabaseSummary, EntryId, MemberSummary, WalTail, check_file,
     read_database_state, sound_history,
@@ -55,6 +57,18 @@ fn run(command: &str, paths: &[PathBuf]) -> Result<(), Box<dyn Error>> {
         ("database", [path]) => {
             let report = check_file(path, CheckOptions::default(), &|_| {})?;
             print(&DatabaseSummary::from(&report))
+        }
+        ("contents", []) => {
+            let mut line = String::new();
+            io::stdin().read_line(&mut line)?;
+            let (location, query) = serde_json::from_str(&line)?;
+            let contents = Contents::read(&location)?;
+            match query {
+                Query::Outline(depth) => print(&contents.outline(depth)),
+                Query::Overlap(member) => print(&contents.overlap(&member)),
+                Query::KeyGroups => print(&contents.key_groups()),
+                Query::Keys(groups, measure) => print(&contents.keys(groups.as_deref(), measure)),
+            }
         }
         ("log", [directory]) => print(&sound_history(directory)?),
         ("describe", [data_dir, wal_dir]) => {

@@ -10,6 +10,7 @@ mod node;
 mod survivors;
 mod target;
 
+pub(crate) use consent::data_choices;
 pub use planner::{Refusal, RefusalId};
 
 use engine::Options;
@@ -28,7 +29,7 @@ pub fn check(state: &TargetState, options: &Options) -> Vec<Refusal> {
     let mut all_refusals: Vec<_> = [
         target::check(state, &candidate),
         survivors::check(state, options),
-        consent::check_unreplicated_writes(state),
+        consent::check_old_data(state),
         node::check_other_run(state, options),
         node::check_version(state, &candidate),
         node::check_flags(state),
@@ -81,7 +82,7 @@ pub(crate) fn check_removal(
     if is_reached && state.process_state() != ProcessState::Absent {
         all_refusals.extend(target::check(state, &state.candidate(options)));
     }
-    if let Some(refusal) = consent::check_unreplicated_writes(state) {
+    if let Some(refusal) = consent::check_old_data(state) {
         all_refusals.retain(|other| other.id != refusal.id);
         all_refusals.push(consent::with_choices(refusal, state, options, "remove"));
     }

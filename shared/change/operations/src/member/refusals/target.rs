@@ -112,7 +112,17 @@ fn evidence_of_other_member(state: &TargetState, candidate: &Candidate<'_>) -> O
             .remaining_members()
             .chain(candidate.also_removed())
             .find(|m| m.id() == identity.member)?;
-        return Some(format!("its data belongs to member {}", other.label()));
+        // If that member works elsewhere, this is a copy of its directory.
+        let is_copy = other.health.is_healthy()
+            && other.observed.process.is_some()
+            && !state.target.has_any_peer_url(&other.target().peer_urls)
+            && !state
+                .target
+                .client_urls
+                .iter()
+                .any(|url| url == other.endpoint());
+        return (!is_copy && !was_checked_by_this_run(state))
+            .then(|| format!("its data belongs to member {}", other.label()));
     }
     // The data has another cluster id, which a restore or a mistaken start can cause. It still
     // counts as the target's if its member list names this cluster's nodes.
@@ -120,8 +130,13 @@ fn evidence_of_other_member(state: &TargetState, candidate: &Candidate<'_>) -> O
         .target_observation()
         .filter(|m| m.header().is_some_and(|h| h.cluster_id == identity.cluster));
     let live_list = live_member.and_then(|m| m.member_list.value());
-    let stored_list = state.file_summary.as_ref().map(|data| &data.members);
-    let list = live_list.or(stored_list);
+    let facts = state
+        .old_data
+        .comparison
+        .as_ref()
+        .and_then(|it| it.facts.as_ref());
+    let stored_list = facts.map(crate::member_files::comparison::stored_members);
+    let list = live_list.or(stored_list.as_ref());
     if was_checked_by_this_run(state)
         || list.is_some_and(|list| candidate.view.is_list_of_these_nodes(list, &state.target))
     {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+
 //! Builders of members and replacement states. Member 2 is always the one to replace.
 
 //! A state with three members, the second of them broken.
@@ -171,12 +172,11 @@ pub fn state(members: Vec<MemberObservation>) -> TargetState {
             notes: Vec::new(),
         },
         foreign_lock: None,
-        unreplicated_writes: 0,
-        may_be_forced_out: false,
+        old_data: Default::default(),
+
         was_removed_by_others: false,
         planned_survivors: Vec::new(),
-        comparison_note: None,
-        file_summary: None,
+
         ca_verifier: None,
         unfinished_run: None,
     }

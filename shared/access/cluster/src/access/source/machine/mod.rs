@@ -22,8 +22,8 @@ mod tests;
 
 pub use distributions::{InstallationSearch, find_installation, read_ahead};
 pub use process::{RunningServer, running_servers};
-pub use raft_state::{leader_has_entry, log_has_entry};
+pub use raft_state::leader_has_entry;
 pub use start::kubelet_break;
 pub(crate) use start::recognize;
-pub use storage::{attach_open_storage, attach_storage, read_storage};
+pub use storage::{attach_open_storage, attach_storage, data_location, read_storage};
 pub use survey::{Survey, survey};

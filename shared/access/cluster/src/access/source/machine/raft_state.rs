@@ -150,7 +150,7 @@ pub async fn leader_has_entry(
 }
 
 /// Like [`leader_has_entry`], for the write-ahead log in `wal_dir`.
-pub async fn log_has_entry(machine: &dyn Machine, wal_dir: &str, entry: EntryId) -> Option<bool> {
+async fn log_has_entry(machine: &dyn Machine, wal_dir: &str, entry: EntryId) -> Option<bool> {
     let names = machine.list(wal_dir).await.ok()?;
     let name = names.iter().rfind(|name| {
         parse_segment_name(name).is_some_and(|(_, first_index)| first_index <= entry.index)

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_api::config::may_share_cluster;
+use etcd_files::contents::Location;
 use kubernetes::pod_from_yaml;
 use machine::Machine;
 use machine::systemd::Unit;
@@ -82,6 +83,19 @@ pub(super) async fn wal_directory(
         Some(path) => context.host_path(path),
         None => Some(context.host_path(process.config.get("data-dir")?)? + "/member/wal"),
     }
+}
+
+/// Where a process has its files on its node.
+pub async fn data_location(
+    machine: &Arc<dyn Machine>,
+    installation: Option<&Installation>,
+    process: &ProcessObservation,
+) -> Option<Location> {
+    let context = ProcessContext::read(machine, installation, process).await?;
+    Some(Location::Member {
+        snap_dir: (context.host_path(process.config.get("data-dir")?)? + "/member/snap").into(),
+        wal_dir: wal_directory(machine, installation, process).await?.into(),
+    })
 }
 
 fn has_logged(process: &ProcessObservation, text: &str) -> bool {

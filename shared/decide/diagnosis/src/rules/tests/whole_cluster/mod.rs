@@ -124,6 +124,7 @@ fn common_pairs_need_no_decision_and_one_report() {
 fn an_interrupted_run_comes_first_and_repairs_its_member() {
     let mut observation = World::new(5, &[(1, Fault::Wiped), (2, Fault::Stopped)]).observe(None);
     observation.unfinished_runs.push(model::UnfinishedRun {
+        needs_quorum: false,
         id: "run-1".to_owned(),
         title: "the replacement".to_owned(),
         member: Some("etcd-n2".to_owned()),

@@ -1,0 +1,237 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads the data of a running cluster: from a member's files if its node is reached, or else through etcd's API.
+
+use base::error::ShownError;
+use diagnosis::view::{ClusterView, labels};
+use diff_report::{Difference, Side};
+use etcd_api::{Dialer, EtcdClient};
+use etcd_files::contents::{KeyMeasure, Keys, Location};
+use etcd_files::{CheckOptions, HashOptions, HashOutcome};
+use model::{HashKv, Observation};
+use top::{PageLimits, Pager};
+
+use super::StoredData;
+use crate::access::api::etcdctl::PodEtcdctl;
+use crate::access::{Settings, data_location, open};
+use crate::observe::{ObserveOptions, observe};
+use crate::top::{MemberReader, choose_member, is_compacted};
+
+const PAGE_LIMITS: PageLimits = PageLimits {
+    keys: 5000,
+    bytes: 1 << 20,
+};
+
+pub struct RunningCluster {
+    settings: Settings,
+    observation: Observation,
+    dialer: Dialer,
+    etcdctl: Option<PodEtcdctl>,
+}
+
+/// The keys that a member serves. Reading their values would download the whole database.
+pub struct ServedData {
+    name: String,
+    member: MemberReader,
+    hash: Option<HashKv>,
+}
+
+impl RunningCluster {
+    pub async fn open(settings: Settings) -> Result<Self, ShownError> {
+        let access = Box::pin(open(settings.clone())).await?;
+        let (dialer, etcdctl) = (access.dialer()?, access.etcdctl.clone());
+        let observation = Box::pin(observe(access, &ObserveOptions::default())).await?;
+        Ok(Self {
+            settings,
+            observation,
+            dialer,
+            etcdctl,
+        })
+    }
+
+    /// The files at `path` on the node of `member`.
+    pub fn on_node(&self, member: &str, path: &str) -> Result<StoredData, ShownError> {
+        let node = self.settings.nodes.all().into_iter().find(|node| node.has_name(member)).ok_or_else(|| {
+            let members = labels(&ClusterView::new(&self.observation).members);
+            ShownError::usage(format!("\"{member}:{path}\" is not a local file, and no node named \"{member}\" was reached"))
+                .with_hint(format!("Reach its node with `--ssh USER@ADDRESS`. The members are {members}."))
+        })?;
+        Ok(StoredData::new(
+            &format!("{member}:{path}"),
+            Some(node.machine?),
+            Location::Path(path.into()),
+        ))
+    }
+
+    /// Compares `data` with one member. Also returns that member's files, if they were used.
+    pub async fn difference(
+        &self,
+        data: &StoredData,
+    ) -> Result<(Difference, Option<StoredData>), ShownError> {
+        let (view, (endpoint, report)) = (
+            ClusterView::new(&self.observation),
+            choose_member(&self.observation)?,
+        );
+        let member = view
+            .members
+            .iter()
+            .find(|member| member.label() == report.source_name);
+        let name = format!("the running cluster ({})", report.source_name);
+        let files = async {
+            let process = member
+                .filter(|member| member.displaced_database().is_none())?
+                .observed
+                .process
+                .as_ref()?;
+            let (machine, installation) = (
+                self.settings.nodes.machine(&process.seen_on)?,
+                self.settings.nodes.installation(&process.seen_on),
+            );
+            let location = data_location(&machine, installation.as_ref(), process).await?;
+            let files = StoredData::new(&name, Some(machine), location);
+            // No revision means that there is no database in that directory.
+            let difference = data
+                .difference(&files)
+                .await
+                .ok()
+                .filter(|difference| difference.b.revision > 0)?;
+            Some((difference, Some(files)))
+        };
+        let (mut difference, files) = match files.await {
+            Some(compared) => compared,
+            None => {
+                let reader = match &self.etcdctl {
+                    Some(etcdctl) => MemberReader::Etcdctl(etcdctl.clone(), endpoint),
+                    None => {
+                        let mut client = EtcdClient::connect(
+                            &self.dialer,
+                            &endpoint,
+                            self.settings.command_timeout,
+                        )
+                        .await?;
+                        if let Some(login) = &self.settings.login {
+                            client.authenticate(&login.name, &login.password).await?;
+                        }
+                        MemberReader::Grpc(Box::new(client))
+                    }
+                };
+                let hash = member.and_then(|member| member.observed.hash_kv.value().copied());
+                (
+                    ServedData {
+                        name,
+                        member: reader,
+                        hash,
+                    }
+                    .difference(data)
+                    .await?,
+                    None,
+                )
+            }
+        };
+        if member.is_some_and(|member| member.observed.linearizable_read.value().is_none()) {
+            difference
+                .b
+                .limits
+                .push("no quorum confirmed that this member's data is current".to_owned());
+        }
+        difference
+            .b
+            .limits
+            .extend(member.and_then(|member| view.divergence_warning(member)));
+        Ok((difference, files))
+    }
+}
+
+impl ServedData {
+    pub fn new(name: &str, client: EtcdClient) -> Self {
+        Self {
+            name: name.to_owned(),
+            member: MemberReader::Grpc(Box::new(client)),
+            hash: None,
+        }
+    }
+
+    /// Compares `data`, as the first side, with the served keys.
+    pub async fn difference(&self, data: &StoredData) -> Result<Difference, ShownError> {
+        let (groups, stored) =
+            tokio::try_join!(data.key_groups(), data.keys(None, KeyMeasure::Revisions))?;
+        let (revision, served) = match self.keys().await {
+            Err(error) if is_compacted(&error) => self.keys().await,
+            result => result,
+        }
+        .map_err(|error| error.with_hint("This command must be allowed to read every key. For a slow member, raise `--command-timeout`."))?;
+        let mut difference = Difference {
+            a: Side::new(&data.name, &groups.facts, groups.keys),
+            b: Side {
+                name: self.name.clone(),
+                revision,
+                keys: served.count(),
+                ..Side::default()
+            },
+            ..Difference::default()
+        };
+        stored.visit_changes(served, |change, key| difference.add(change, key));
+        difference.sort();
+        if !difference.is_empty() || self.has_hash_of(data, revision).await != Some(true) {
+            difference.b.limits.push("its node was not read, so keys were compared by their revisions and not by their values".to_owned());
+        }
+        Ok(difference)
+    }
+
+    async fn keys(&self) -> Result<(i64, Keys), ShownError> {
+        let (revision, mut keys) = (self.member.revision(None).await?, Keys::default());
+        // Without values, a page is small whatever the size of the database.
+        let mut pager = Pager::new(PAGE_LIMITS, 0);
+        while let Some(page) = pager.next_page() {
+            let response = self.member.range(page, Some(revision)).await?;
+            let mut names = Vec::new();
+            for pair in &response.kvs {
+                keys.add(
+                    &pair.key,
+                    pair.create_revision,
+                    pair.mod_revision,
+                    pair.version,
+                );
+                names.push((&pair.key[..], 0));
+            }
+            let in_range = response
+                .count
+                .unsigned_abs()
+                .max(names.len() as u64 + u64::from(response.more));
+            pager.advance(&names, in_range, b"");
+        }
+        Ok((revision, keys))
+    }
+
+    /// Whether HashKV, which covers the values, is the same for the member at `revision` and for a local file.
+    async fn has_hash_of(&self, data: &StoredData, revision: i64) -> Option<bool> {
+        let (Location::Path(path), None) = (data.location.clone(), &data.machine) else {
+            return None;
+        };
+        let served = match &self.member {
+            MemberReader::Grpc(client) if self.hash.is_none() => {
+                client.hash_kv(revision).await.ok()?
+            }
+            _ => self.hash.filter(|hash| hash.revision == revision)?,
+        };
+        let hash = HashOptions {
+            at: Some(revision),
+            compacted_at: Some(served.compact_revision),
+        };
+        let options = etcd_files::InspectOptions {
+            check: CheckOptions {
+                hash,
+                ..CheckOptions::for_this_machine()
+            },
+            wal_dir: None,
+        };
+        let report =
+            tokio::task::spawn_blocking(move || etcd_files::inspect(&path, &options, &|_| {}))
+                .await
+                .ok()?
+                .ok()?;
+        Some(
+            matches!(report.database?.state?.hash_kv, HashOutcome::Computed(stored) if stored.hash == served.hash),
+        )
+    }
+}

@@ -1,0 +1,167 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Compares files. Those on a node are read there, and only digests and names leave it.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use base::error::ShownError;
+use diff_report::{Difference, Side};
+use etcd_files::contents::{
+    Contents, Depth, KeyGroups, KeyMeasure, Keys, Location, Outline, Query,
+};
+use machine::Machine;
+use recovery::containment::{Circumstances, Containment, Judgement, judge};
+use serde::de::DeserializeOwned;
+use tokio::sync::OnceCell;
+
+/// Enough for the largest database on a slow disk.
+const TIMEOUT: Duration = Duration::from_secs(300);
+
+pub struct StoredData {
+    pub name: String,
+    pub location: Location,
+    /// `None` for a file that the user gave.
+    pub machine: Option<Arc<dyn Machine>>,
+    /// Files on this machine are read only once.
+    contents: OnceCell<Contents>,
+}
+
+impl StoredData {
+    pub fn local(name: &str, path: &Path) -> Self {
+        Self::new(name, None, Location::Path(path.to_owned()))
+    }
+
+    pub fn new(name: &str, machine: Option<Arc<dyn Machine>>, location: Location) -> Self {
+        Self {
+            name: name.to_owned(),
+            location,
+            machine,
+            contents: OnceCell::new(),
+        }
+    }
+
+    /// Stands for data of which only the revision is known.
+    pub fn at_revision(revision: i64) -> Self {
+        Self {
+            contents: Contents::at_revision(revision).into(),
+            ..Self::local("", Path::new(""))
+        }
+    }
+
+    /// The same files, as they are now.
+    #[must_use]
+    pub fn reopened(&self) -> Self {
+        Self::new(&self.name, self.machine.clone(), self.location.clone())
+    }
+
+    pub async fn outline(&self, depth: Depth) -> Result<Outline, ShownError> {
+        self.ask(|| Query::Outline(depth), |contents| contents.outline(depth))
+            .await
+    }
+
+    /// Judges whether this data, of which `outline` was taken, is contained in `kept`. If anything suggests a
+    /// second history, a sample is not enough, so `outline` is replaced by a full one.
+    pub async fn judge(
+        &self,
+        outline: &mut Outline,
+        kept: &Self,
+        circumstances: Circumstances,
+    ) -> Result<Judgement, ShownError> {
+        loop {
+            let overlap = kept
+                .ask(
+                    || Query::Overlap(Box::new(outline.clone())),
+                    |contents| contents.overlap(outline),
+                )
+                .await?;
+            let judgement = judge(&outline.facts, &overlap, circumstances);
+            base::log::event(format!(
+                "comparison of {} with {}: {:?}, {:?}, {judgement:?}",
+                self.name, kept.name, overlap.log, overlap.stored
+            ));
+            let is_own = matches!(judgement.containment, Containment::OwnWrites { .. });
+            if outline.depth == Depth::All || judgement.sign.is_none() || is_own {
+                return Ok(judgement);
+            }
+            *outline = self.outline(Depth::All).await?;
+        }
+    }
+
+    pub async fn difference(&self, other: &Self) -> Result<Difference, ShownError> {
+        let (a, b) = tokio::try_join!(self.key_groups(), other.key_groups())?;
+        let mut difference = Difference {
+            a: Side::new(&self.name, &a.facts, a.keys),
+            b: Side::new(&other.name, &b.facts, b.keys),
+            auth_differs: a.facts.auth.zip(b.facts.auth).map(|(a, b)| a != b),
+            ..Difference::default()
+        };
+        let (groups, add) = (a.differing(&b), |change, key| difference.add(change, key));
+        match self.contents.get().zip(other.contents.get()) {
+            _ if groups.is_empty() => {}
+            Some((a, b)) => a.visit_changes(b, add),
+            None => {
+                let (a, b) = tokio::try_join!(
+                    self.keys(Some(&groups), KeyMeasure::Value),
+                    other.keys(Some(&groups), KeyMeasure::Value)
+                )?;
+                a.visit_changes(b, add);
+            }
+        }
+        difference.sort();
+        Ok(difference)
+    }
+
+    pub(super) async fn key_groups(&self) -> Result<KeyGroups, ShownError> {
+        self.ask(|| Query::KeyGroups, Contents::key_groups).await
+    }
+
+    pub(super) async fn keys(
+        &self,
+        groups: Option<&[u16]>,
+        measure: KeyMeasure,
+    ) -> Result<Keys, ShownError> {
+        self.ask(
+            || Query::Keys(groups.map(Vec::from), measure),
+            |contents| contents.keys(groups, measure),
+        )
+        .await
+    }
+
+    async fn ask<T: DeserializeOwned>(
+        &self,
+        query: impl FnOnce() -> Query,
+        answer: impl FnOnce(&Contents) -> T,
+    ) -> Result<T, ShownError> {
+        let failed = |cause: String| {
+            ShownError::unknown(format!("cannot read the data of {}", self.name)).caused_by(cause)
+        };
+        let Some(machine) = self
+            .machine
+            .as_ref()
+            .filter(|machine| machine.remote().is_some())
+        else {
+            let read = async || {
+                let location = self.location.clone();
+                let contents = tokio::task::spawn_blocking(move || Contents::read(&location)).await;
+                Ok::<_, ShownError>(contents.map_err(|error| failed(error.to_string()))??)
+            };
+            return Ok(answer(self.contents.get_or_try_init(read).await?));
+        };
+        let mut line = serde_json::to_vec(&(&self.location, query()))
+            .map_err(|error| failed(error.to_string()))?;
+        line.push(b'\n');
+        let answer =
+            tokio::time::timeout(TIMEOUT, machine.inspect_with_input(&["contents"], &line)).await;
+        answer
+            .unwrap_or_else(|error| Err(error.to_string()))
+            .map_err(failed)
+    }
+}
+
+impl std::fmt::Debug for StoredData {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.name)
+    }
+}

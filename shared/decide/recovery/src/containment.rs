@@ -1,0 +1,261 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Decides whether a member's data is contained in the data that is kept. Every operation that starts a member or
+//! sets its data aside asks here.
+//!
+//! Data is contained if each of its writes is part of the kept history, even if the key was changed or deleted
+//! since. A revision or an index alone never shows that, because members that go back to older data reuse both.
+
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+
+use base::human::pluralize;
+use etcd_files::contents::{Beginning, Condition, Facts, Overlap, RecordOverlap};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "result", rename_all = "kebab-case")]
+pub enum Containment {
+    Contained,
+    OwnWrites { at_least: usize },
+    Unknown { reason: String, sign: Option<Sign> },
+}
+
+/// A reason to suspect that the member and the kept data have not had one uninterrupted history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Sign {
+    OtherCluster,
+    Forced,
+    Restored,
+    OlderCopy,
+    Unlisted,
+}
+
+/// What the running cluster shows, in addition to the files.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Circumstances {
+    pub sign: Option<Sign>,
+    /// Whether the cluster may have writes that were not in the kept files when those were read.
+    pub kept_may_lag: bool,
+    /// Whether a leader and one follower are a quorum.
+    pub two_are_a_quorum: bool,
+}
+
+#[derive(Clone, Debug)]
+pub struct Judgement {
+    pub containment: Containment,
+    pub sign: Option<Sign>,
+    /// Why the member would serve other data than the cluster, if it were started.
+    pub start_hazard: Option<String>,
+    /// Whether the kept data has the member's last committed entry or its newest record.
+    pub shares_history: bool,
+}
+
+impl Containment {
+    pub fn needs_consent(&self) -> bool {
+        matches!(
+            self,
+            Self::OwnWrites { .. } | Self::Unknown { sign: Some(_), .. }
+        )
+    }
+
+    /// A sentence without its full stop, about `member` and the `kept` data.
+    pub fn describe(&self, member: &str, kept: &str) -> String {
+        match self {
+            Self::Contained => {
+                format!("the history of {kept} includes the writes that were found in {member}")
+            }
+            Self::OwnWrites { at_least } => format!(
+                "{member} has at least {} that {kept} lacks",
+                pluralize(*at_least as u64, "write")
+            ),
+            Self::Unknown { reason, sign } => {
+                let sign = sign.map(|sign| format!(", and {sign}")).unwrap_or_default();
+                format!(
+                    "it is unknown whether {member} has writes that {kept} lacks: {reason}{sign}"
+                )
+            }
+        }
+    }
+}
+
+impl Judgement {
+    pub fn unread(reason: String, sign: Option<Sign>) -> Self {
+        Self {
+            containment: Containment::Unknown { reason, sign },
+            sign,
+            start_hazard: None,
+            shares_history: false,
+        }
+    }
+}
+
+pub fn judge(member: &Facts, overlap: &Overlap, circumstances: Circumstances) -> Judgement {
+    let mut overlap = overlap.clone();
+    let has_later = overlap.stored.later + overlap.replayed.later > 0;
+    if circumstances.kept_may_lag {
+        (overlap.stored.later, overlap.replayed.later) = (0, 0);
+        (overlap.log.later_writes, overlap.log.replicated_writes) = (0, 0);
+        overlap.log.has_later_commit = false;
+        overlap.log_contradicts_database &= !has_later;
+    }
+    let (log, stored) = (overlap.log, overlap.stored);
+    // Without a shared request, the indexes of the two logs say nothing about each other.
+    let are_logs_related = log.last_shared > 0;
+    let logs_agree = are_logs_related && !log.has_conflict && !log.has_later_commit;
+    let log_covers_database = logs_agree && !member.is_database_ahead_of_log();
+    let sign = find_sign(member, &overlap, log_covers_database, circumstances);
+
+    // Damage changes a value in place. So does a second history, but that also leaves other traces.
+    let is_damage = (log_covers_database || stored.has_newest)
+        && (stored.altered == 1 || member.database == Condition::Damaged);
+    let own_records = stored.own + stored.later + if is_damage { 0 } else { stored.altered };
+    let own_entries = if are_logs_related {
+        log.conflicting_writes + log.later_writes
+    } else {
+        0
+    };
+    let containment = match own_records.max(own_entries) {
+        0 => match find_gap(member, &overlap, sign) {
+            None => Containment::Contained,
+            Some(reason) => Containment::Unknown {
+                reason: reason.to_owned(),
+                sign,
+            },
+        },
+        at_least => Containment::OwnWrites { at_least },
+    };
+    let start_hazard = if containment.needs_consent() {
+        Some(containment.describe("it", "the cluster"))
+    } else if member.is_database_ahead_of_log() {
+        Some("its write-ahead log ends before its database".to_owned())
+    } else if log.has_conflict || log.has_later_commit {
+        Some("it has committed entries that the cluster's log lacks".to_owned())
+    } else {
+        (mismatches(stored) > 0)
+            .then(|| "its database has records that differ from the cluster's".to_owned())
+    };
+    Judgement {
+        containment,
+        sign,
+        start_hazard,
+        shares_history: logs_agree || stored.has_newest,
+    }
+}
+
+fn mismatches(records: RecordOverlap) -> usize {
+    records.own + records.altered + records.moved + records.later
+}
+
+/// Names the part of the member's files that nothing in the kept data accounts for.
+fn find_gap(member: &Facts, overlap: &Overlap, sign: Option<Sign>) -> Option<&'static str> {
+    let Overlap {
+        kept,
+        log,
+        stored,
+        replayed,
+        ..
+    } = overlap;
+    let is_log_shared = log.last_shared >= member.last_write_index.max(1);
+    let is_vouched_for = is_log_shared
+        && member.is_database_from_log
+        && !member.is_database_ahead_of_log()
+        && (sign.is_none() || member.beginning == Beginning::Empty && stored.absent == 0);
+    let has_same_auth = member.auth.is_none() || member.auth == kept.auth;
+    let is_empty = member.stored_records == 0 && member.revision <= model::EMPTY_REVISION;
+    // After a restore or a forced start, a key that the kept data lacks has not necessarily been deleted.
+    let are_records_shared = stored.has_newest
+        && !overlap.may_hide_deletion
+        && (sign.is_none() || stored.absent == 0 && has_same_auth);
+    let is_log_in_records = member.is_replay_exact
+        && overlap.has_last_replayed
+        && mismatches(*replayed) == 0
+        && (sign.is_none() || replayed.absent == 0 && member.auth == kept.auth);
+    let is_database_known =
+        is_vouched_for || member.database != Condition::Damaged && (is_empty || are_records_shared);
+    let is_log_known = member.last_write_index == 0
+        || is_log_shared
+        || is_log_in_records && (log.last_shared == 0 || log.uncommitted_writes == 0);
+    Some(if stored.altered > 0 {
+        "some of its values differ, as after damage"
+    } else if stored.moved > 0 {
+        "it has some writes at other revisions"
+    } else if member.has_unread_end {
+        "the end of its write-ahead log is damaged"
+    } else if is_database_known && is_log_known {
+        return None;
+    } else if kept.database == Condition::Absent && kept.log == Condition::Absent {
+        "no other member's files were read"
+    } else if log.last_shared > 0 && log.uncommitted_writes > 0 {
+        "its log ends with writes that it did not know to be committed"
+    } else if member.database == Condition::Damaged {
+        "part of its database cannot be read"
+    } else if mismatches(*replayed) > 0 {
+        "its log has requests that were not found in the kept data"
+    } else {
+        "the kept data has no record of some of its changes, as after a compaction"
+    })
+}
+
+fn find_sign(
+    member: &Facts,
+    overlap: &Overlap,
+    log_covers_database: bool,
+    circumstances: Circumstances,
+) -> Option<Sign> {
+    let (kept, log) = (&overlap.kept, overlap.log);
+    let ids = member.log_identity.zip(kept.log_identity);
+    let beginnings = [member.beginning, kept.beginning];
+    // An event that precedes an entry of both logs, or the member's own arrival, is part of their common history.
+    let arrival = kept.member_changes.iter().find(|change| {
+        change.position.term > etcd_files::BOOTSTRAP_TERM
+            && !change.peer_urls.is_empty()
+            && Some(change.member_id) == member.log_identity.map(|own| own.member_id)
+    });
+    let common = log
+        .last_shared
+        .max(arrival.map_or(0, |change| change.position.index));
+    let is_restored = beginnings.contains(&Beginning::Restored)
+        && (common == 0 || beginnings.contains(&Beginning::Empty));
+    let is_raised = member.stored_records > 0
+        && member.revision.abs_diff(kept.revision) > model::REVISION_BUMP.unsigned_abs() / 2
+        && common == 0;
+    let is_ahead = log.has_conflict
+        || log.has_later_commit
+        || overlap.log_contradicts_database && !(log_covers_database && member.database == Condition::Damaged)
+        || member.is_database_ahead_of_log() && member.log == Condition::Whole
+        || !log_covers_database && overlap.stored.moved + mismatches(overlap.replayed) > 0
+        // Whoever elected a leader without these entries must have lost them.
+        || circumstances.two_are_a_quorum && log.replicated_writes > 0;
+    let signs = [
+        (
+            member.forced_at().max(kept.forced_at()) > Some(common),
+            Sign::Forced,
+        ),
+        (is_restored || is_raised, Sign::Restored),
+        (
+            ids.is_some_and(|(a, b)| a.cluster_id != b.cluster_id),
+            Sign::OtherCluster,
+        ),
+        (is_ahead, Sign::OlderCopy),
+    ];
+    signs
+        .into_iter()
+        .find_map(|(applies, sign)| applies.then_some(sign))
+        .or(circumstances.sign)
+}
+
+impl fmt::Display for Sign {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::OtherCluster => "it ran as part of a separate cluster",
+            Self::Forced => "a member was started with --force-new-cluster",
+            Self::Restored => "one side was restored or created again",
+            Self::OlderCopy => "one side may have gone back to older files",
+            Self::Unlisted => "a forced start or a restore may have left it out of the cluster",
+        })
+    }
+}

@@ -1,0 +1,241 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Writes the files of two histories, varies the database and the log separately, and judges them.
+
+#[allow(dead_code)]
+#[path = "../../../../formats/etcd-files/tests/pages/writer.rs"]
+mod writer;
+
+use std::fs;
+
+use etcd_files::contents::{Change, Contents, Depth, Location};
+use etcd_files::format::messages::{Put, RaftRequest};
+use etcd_files::format::{FullEntry, Metadata, RecordKind, State, encode_frame};
+use fastrand::Rng;
+use prost::Message as _;
+
+use super::*;
+
+/// A key and a value that no other write has. The write at position `n` has index `n + 1` and revision `n + 2`.
+type Write = (String, String);
+
+fn writes(random: &mut Rng, side: &str, count: usize) -> Vec<Write> {
+    (0..count)
+        .map(|number| {
+            (
+                format!("/key/{}", random.u8(..40)),
+                format!("<{side}{number}>"),
+            )
+        })
+        .collect()
+}
+
+fn database(history: &[Write], compacted: usize) -> Vec<u8> {
+    let is_kept = |at: usize| {
+        at >= compacted
+            || history[at + 1..compacted]
+                .iter()
+                .all(|later| later.0 != history[at].0)
+    };
+    let records = (0..history.len()).filter(|at| is_kept(*at)).map(|at| {
+        let ((key, value), revision) = (&history[at], at as i64 + 2);
+        (
+            writer::revision(revision, 0, false),
+            writer::key_value(key.as_bytes(), revision, value.repeat(40).as_bytes()),
+        )
+    });
+    let meta = vec![
+        (
+            b"consistent_index".to_vec(),
+            (history.len() as u64).to_be_bytes().to_vec(),
+        ),
+        (
+            b"finishedCompactRev".to_vec(),
+            writer::revision(compacted as i64 + 1, 0, false),
+        ),
+    ];
+    writer::database(&[("key", records.collect()), ("meta", meta)])
+}
+
+/// Both histories use one term, as they can after a return to old copies.
+fn log(history: &[Write], purged: usize) -> Vec<u8> {
+    let mut records = vec![(
+        RecordKind::Metadata,
+        Metadata {
+            node_id: 1,
+            cluster_id: 1,
+        }
+        .encode_to_vec(),
+    )];
+    for (index, (key, value)) in (1..).zip(history).skip(purged) {
+        let put = Put {
+            key: key.clone().into(),
+            value: value.repeat(40).into(),
+            ..Put::default()
+        };
+        let data = RaftRequest {
+            put: Some(Box::new(put)),
+            ..RaftRequest::default()
+        }
+        .encode_to_vec();
+        records.push((
+            RecordKind::Entry,
+            FullEntry {
+                kind: 0,
+                term: 2,
+                index,
+                data,
+            }
+            .encode_to_vec(),
+        ));
+        records.push((
+            RecordKind::State,
+            State {
+                term: 2,
+                vote: 1,
+                commit: index,
+            }
+            .encode_to_vec(),
+        ));
+    }
+    let (mut bytes, mut crc) = (Vec::new(), 0);
+    for (kind, data) in records {
+        let frame = encode_frame(kind, data, crc);
+        bytes.extend(frame.0);
+        crc = frame.1;
+    }
+    bytes
+}
+
+fn read(database: Option<Vec<u8>>, log: Option<Vec<u8>>) -> Contents {
+    let directory = tempfile::tempdir().unwrap();
+    for (name, bytes) in [
+        ("db", database),
+        ("0000000000000000-0000000000000000.wal", log),
+    ] {
+        bytes.inspect(|bytes| fs::write(directory.path().join(name), bytes).unwrap());
+    }
+    Contents::read(&Location::Member {
+        snap_dir: directory.path().into(),
+        wal_dir: directory.path().into(),
+    })
+    .unwrap()
+}
+
+fn containment(member: &Contents, kept: &Contents) -> Containment {
+    judge(
+        &member.facts,
+        &kept.overlap(&member.outline(Depth::All)),
+        Circumstances::default(),
+    )
+    .containment
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum File {
+    Current,
+    Damaged,
+    Absent,
+    Old,
+    Foreign,
+}
+
+#[test]
+fn own_writes_are_never_contained_and_damage_needs_no_consent() {
+    use File::*;
+    for seed in 0..1500 {
+        let random = &mut Rng::with_seed(seed);
+        let (own_count, kept_count) =
+            (random.usize(..3) * random.usize(1..9), random.usize(1..150));
+        let common = writes(random, "common", 60);
+        let [ours, theirs] = [("own", own_count), ("kept", kept_count)]
+            .map(|(side, count)| [common.clone(), writes(random, side, count)].concat());
+        let [compacted, purged] =
+            [(); 2].map(|()| random.choice([0, 30, theirs.len() - 1]).unwrap());
+        let kept = read(
+            Some(database(&theirs, compacted)),
+            Some(log(&theirs, purged)),
+        );
+        let kinds = [(); 2].map(|()| {
+            random
+                .choice([Current, Damaged, Absent, Old, Foreign])
+                .unwrap()
+        });
+        let mut file =
+            |kind, write: fn(&[Write], usize) -> Vec<u8>, damaged: std::ops::Range<usize>| {
+                let history = match kind {
+                    Absent => return None,
+                    Old => &common[..40],
+                    Foreign => &theirs,
+                    Current | Damaged => &ours,
+                };
+                let mut bytes = write(history, random.usize(..2) * 20);
+                if kind == Damaged {
+                    bytes[damaged].fill(0);
+                }
+                Some(bytes)
+            };
+        let member = read(
+            file(kinds[0], database, 0..8192),
+            file(kinds[1], log, 1024..1536),
+        );
+        let result = containment(&member, &kept);
+        let case = format!(
+            "seed {seed}: {kinds:?}, {own_count} own, compacted {compacted}, purged {purged}: {result:?}"
+        );
+        let [in_database, in_log] =
+            kinds.map(|kind| own_count > 0 && matches!(kind, Current | Damaged));
+        if in_database || in_log {
+            assert_ne!(result, Containment::Contained, "{case}");
+            let is_provable =
+                in_database && compacted <= 30 || in_log && purged <= 30 || purged == 0;
+            assert!(result.needs_consent() || !is_provable, "{case}");
+            let mut listed = Vec::new();
+            member.visit_changes(&kept, |change, key| {
+                listed.extend((change != Change::OnlyInSecond).then_some(key))
+            });
+            assert!(
+                ours[60..].iter().all(|(key, _)| listed.contains(key)),
+                "{case}"
+            );
+        } else if own_count == 0
+            && kinds
+                .iter()
+                .all(|kind| matches!(kind, Current | Damaged | Absent))
+        {
+            assert!(!result.needs_consent(), "{case}");
+            assert!(
+                result == Containment::Contained || kinds[1] == Absent || purged > 30,
+                "{case}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_member_with_random_damage_never_equals_other_data() {
+    let random = &mut Rng::with_seed(1);
+    let history = writes(random, "common", 80);
+    let kept = read(Some(database(&history[..40], 0)), None);
+    for _ in 0..500 {
+        let [database, log] = [database(&history, 10), log(&history, 0)].map(|mut bytes| {
+            for _ in 0..random.usize(..60) {
+                // Page headers and elements are at the start of a page.
+                let at = random.usize(..bytes.len()) & !0xf00;
+                bytes[at] = random.u8(..);
+            }
+            Some(bytes)
+        });
+        let member = read(database, log);
+        assert_ne!(containment(&member, &kept), Containment::Contained);
+        assert!(!member.key_groups().differing(&kept.key_groups()).is_empty());
+    }
+}
+
+#[test]
+fn an_outline_of_a_large_member_is_small() {
+    let history = writes(&mut Rng::with_seed(1), "common", 8000);
+    let outline = read(None, Some(log(&history, 0))).outline(Depth::Recent);
+    assert_eq!(outline.depth, Depth::Recent);
+    assert!(serde_json::to_vec(&outline).unwrap().len() < 300_000);
+}

@@ -1,0 +1,225 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads the entries of a write-ahead log, with each value replaced by its digest.
+
+use std::io;
+use std::path::Path;
+
+use prost::Message as _;
+
+use super::facts::{Beginning, Condition, Facts};
+use super::records::digest;
+use crate::wal::messages::{ALARM_GET, ENTRY_NORMAL, Operation, Put, RaftRequest};
+use crate::wal::{FullEntry, Metadata, RecordKind, SnapshotRecord, State, visit_intact_records};
+use crate::{BOOTSTRAP_TERM, EntryKind, LogEntry, WalIdentity, WalScan};
+
+#[derive(Debug, Default)]
+pub(super) struct Log {
+    /// In the order of their indexes, possibly with gaps.
+    pub entries: Vec<Entry>,
+    pub puts: Vec<LoggedPut>,
+}
+
+#[derive(Debug)]
+pub(super) struct Entry {
+    pub index: u64,
+    pub id: LogEntry,
+    pub effect: Effect,
+}
+
+#[derive(Debug)]
+pub(super) enum Effect {
+    None,
+    /// An encoded [`Operation`], which takes a third of the memory of a decoded one.
+    Write(Box<[u8]>),
+    RevokeLease(i64),
+    /// An alarm or a change of authentication, either of which can make etcd reject later requests.
+    Restriction,
+}
+
+#[derive(Debug)]
+pub(super) struct LoggedPut {
+    /// The digests of the key and the value.
+    pub content: (u64, u64),
+    pub index: u64,
+    pub has_lease: bool,
+}
+
+impl Log {
+    pub fn read(directory: &Path, facts: &mut Facts) -> io::Result<Self> {
+        let (mut log, mut scan) = (Self::default(), WalScan::empty());
+        visit_intact_records(directory, |record| {
+            facts.has_unread_end = record
+                .and_then(|(kind, data)| log.add(kind, data, &mut scan, facts))
+                .is_none();
+            if facts.has_unread_end {
+                facts.log = Condition::Damaged;
+            } else if facts.log == Condition::Absent {
+                facts.log = Condition::Whole;
+            }
+        })?;
+        log.puts
+            .sort_unstable_by_key(|put| (put.content, put.index));
+        let last_write = log
+            .entries
+            .iter()
+            .rfind(|entry| entry.id.kind == EntryKind::Write);
+        facts.last_write_index = last_write.map_or(0, |entry| entry.index);
+        facts.follower_terms.retain(|term| {
+            log.entries
+                .iter()
+                .rev()
+                .take_while(|entry| entry.index > facts.commit_index)
+                .any(|entry| entry.id.term == *term)
+        });
+        Ok(log)
+    }
+
+    fn add(
+        &mut self,
+        kind: RecordKind,
+        data: &[u8],
+        scan: &mut WalScan,
+        facts: &mut Facts,
+    ) -> Option<()> {
+        match kind {
+            RecordKind::Entry => {
+                let entry = FullEntry::decode(data).ok()?;
+                let index = entry.index;
+                scan.add_entry(&entry).ok()?;
+                self.discard_after(index.checked_sub(1)?, facts);
+                let change = scan.history.member_changes().last();
+                facts.member_changes.extend(
+                    change
+                        .filter(|change| change.position.index == index)
+                        .cloned(),
+                );
+                let request = RaftRequest::decode(&entry.data[..])
+                    .ok()
+                    .filter(|_| entry.kind == ENTRY_NORMAL);
+                let effect = request.map_or(Effect::None, |request| self.effect_of(request, index));
+                self.entries.push(Entry {
+                    index,
+                    id: scan.history.entry(index)?,
+                    effect,
+                });
+                facts.last_index = index;
+                if index == 1 {
+                    facts.beginning = Beginning::Empty;
+                }
+            }
+            RecordKind::State => {
+                let State { term, vote, commit } = State::decode(data).ok()?;
+                facts.commit_index = commit;
+                let is_follower =
+                    vote != 0 && facts.log_identity.is_some_and(|own| own.member_id != vote);
+                if is_follower && facts.follower_terms.last() != Some(&term) {
+                    facts.follower_terms.push(term);
+                }
+            }
+            RecordKind::Snapshot => {
+                let SnapshotRecord { index, term } = SnapshotRecord::decode(data).ok()?;
+                if index > facts.commit_index
+                    && self.entry(index).is_none_or(|entry| entry.term != term)
+                {
+                    // A leader's snapshot replaces the entries that were not committed.
+                    self.discard_after(facts.commit_index, facts);
+                    (facts.last_index, facts.beginning) = (index, Beginning::Unknown);
+                }
+                if term == BOOTSTRAP_TERM {
+                    facts.beginning = Beginning::Restored;
+                }
+            }
+            RecordKind::Metadata => {
+                let Metadata {
+                    node_id,
+                    cluster_id,
+                } = Metadata::decode(data).ok()?;
+                facts.log_identity = Some(WalIdentity {
+                    member_id: node_id,
+                    cluster_id,
+                });
+            }
+            RecordKind::Crc => {}
+        }
+        Some(())
+    }
+
+    fn discard_after(&mut self, index: u64, facts: &mut Facts) {
+        while self.entries.pop_if(|entry| entry.index > index).is_some() {}
+        while self.puts.pop_if(|put| put.index > index).is_some() {}
+        while facts
+            .member_changes
+            .pop_if(|change| change.position.index > index)
+            .is_some()
+        {}
+    }
+
+    fn effect_of(&mut self, request: RaftRequest, index: u64) -> Effect {
+        if let Some(revocation) = request.revocation {
+            return Effect::RevokeLease(revocation.lease);
+        }
+        if request.auth.is_some() || request.alarm.is_some_and(|alarm| alarm.action != ALARM_GET) {
+            return Effect::Restriction;
+        }
+        let mut operation = Operation {
+            put: request.put,
+            delete: request.delete,
+            transaction: request.transaction,
+        };
+        visit_operations(&mut operation, &mut |operation| {
+            if let Some(put) = &mut operation.put {
+                put.value = digest(&put.value).to_le_bytes().to_vec();
+                self.puts.push(LoggedPut {
+                    content: (digest(&put.key), value_of(put)),
+                    index,
+                    has_lease: put.lease != 0,
+                });
+            }
+        });
+        match operation.encode_to_vec() {
+            bytes if bytes.is_empty() => Effect::None,
+            bytes => Effect::Write(bytes.into()),
+        }
+    }
+
+    pub fn entry(&self, index: u64) -> Option<LogEntry> {
+        Some(
+            self.after(index.checked_sub(1)?)
+                .first()
+                .filter(|entry| entry.index == index)?
+                .id,
+        )
+    }
+
+    pub fn after(&self, index: u64) -> &[Entry] {
+        &self.entries[self.entries.partition_point(|entry| entry.index <= index)..]
+    }
+
+    /// The index of the first request to put this key and value.
+    pub fn first_put(&self, content: (u64, u64)) -> Option<u64> {
+        let put = self
+            .puts
+            .get(self.puts.partition_point(|put| put.content < content))?;
+        (put.content == content).then_some(put.index)
+    }
+}
+
+/// The digest that has replaced the value of a put.
+pub(super) fn value_of(put: &Put) -> u64 {
+    u64::from_le_bytes(put.value[..].try_into().unwrap_or_default())
+}
+
+/// Visits an operation and those in both of its branches. prost limits the depth.
+pub(super) fn visit_operations(operation: &mut Operation, visit: &mut dyn FnMut(&mut Operation)) {
+    visit(operation);
+    if let Some(transaction) = &mut operation.transaction {
+        for nested in transaction
+            .success
+            .iter_mut()
+            .chain(&mut transaction.failure)
+        {
+            visit_operations(nested, visit);
+        }
+    }
+}

@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reduces a snapshot or a member's files to digests, so that data on two machines can be compared without
+//! copying it. Every readable record of the database and the log counts, also in a damaged file.
+
+mod database;
+mod facts;
+mod log;
+mod objects;
+mod overlap;
+mod read;
+mod records;
+mod replay;
+
+pub use facts::{Beginning, Condition, Facts};
+pub use objects::{Change, KeyGroups, KeyMeasure, Keys};
+pub use overlap::{Depth, LogOverlap, Outline, Overlap, RecordOverlap};
+pub use read::{Contents, Location, Query};

@@ -1,0 +1,323 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Looks up one member's records and entries in the data that is kept. `recovery::containment` judges the result.
+
+use std::cell::LazyCell;
+
+use serde::{Deserialize, Serialize};
+
+use super::facts::{Beginning, Condition, Facts};
+use super::read::Contents;
+use super::records::{DELETED, Record};
+use crate::{EntryKind, LogEntry};
+
+const NEWEST_ITEMS: usize = 2000;
+const SAMPLED_ITEMS: usize = 500;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Depth {
+    /// The newest records and entries, and an even sample of the others. That takes under 400 kB.
+    Recent,
+    All,
+}
+
+/// The digests that travel from the member's node to that of the kept data.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Outline {
+    pub facts: Facts,
+    /// `All` if nothing was left out.
+    pub depth: Depth,
+    /// Each record says whether it is the last one of its key.
+    stored: Vec<(Record, bool)>,
+    replayed: Vec<(Record, bool)>,
+    committed_revision: i64,
+    entries: Vec<(u64, LogEntry)>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Overlap {
+    pub kept: Facts,
+    pub log: LogOverlap,
+    pub stored: RecordOverlap,
+    /// The committed writes that are only in the member's log, if their effect is known.
+    pub replayed: RecordOverlap,
+    /// Whether the replay wrote nothing, or the kept data has its last write, committed or not.
+    pub has_last_replayed: bool,
+    /// Whether the member may have deleted a kept key, and compacted the deletion away.
+    pub may_hide_deletion: bool,
+    /// Whether the kept log lacks a write, or the term, with which the member's database ends.
+    pub log_contradicts_database: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct LogOverlap {
+    /// The index of the last request that both logs have, or 0. Requests have unique ids.
+    pub last_shared: u64,
+    /// Whether both logs cannot be of one uninterrupted cluster.
+    pub has_conflict: bool,
+    /// The committed writes in whose place the kept log has other entries.
+    pub conflicting_writes: usize,
+    /// The committed writes past the end of the kept log.
+    pub later_writes: usize,
+    pub has_later_commit: bool,
+    /// The other writes that the kept log lacks, and how many of those came from another member.
+    pub uncommitted_writes: usize,
+    pub replicated_writes: usize,
+}
+
+/// Counts the member's records by what the kept data has in their place.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct RecordOverlap {
+    /// Whether the kept data has the member's newest record.
+    pub has_newest: bool,
+    /// Another key at this revision, or an older version of this key.
+    pub own: usize,
+    /// Another value of this key at this revision.
+    pub altered: usize,
+    /// This key and value, but at another revision.
+    pub moved: usize,
+    /// Nothing, because the kept data ends earlier.
+    pub later: usize,
+    /// No such key. It may have been deleted since, before a compaction.
+    pub absent: usize,
+}
+
+impl Contents {
+    pub fn outline(&self, depth: Depth) -> Outline {
+        let [stored, mut replayed] = [&self.stored, &self.replay.records].map(|records| {
+            let is_last = |record: &Record| {
+                records
+                    .latest_of(record.key, i64::MAX)
+                    .map(Record::position)
+                    == Some(record.position())
+            };
+            select(&records.all, depth)
+                .map(|record| (*record, is_last(record)))
+                .collect::<Vec<_>>()
+        });
+        let entries: Vec<_> = select(&self.log.entries, depth)
+            .map(|entry| (entry.index, entry.id))
+            .collect();
+        let is_all = [stored.len(), replayed.len(), entries.len()]
+            == [
+                self.stored.all.len(),
+                self.replay.records.all.len(),
+                self.log.entries.len(),
+            ];
+        if !self.facts.is_replay_exact {
+            replayed.clear();
+        }
+        Outline {
+            facts: self.facts.clone(),
+            depth: if is_all { Depth::All } else { depth },
+            committed_revision: self.replay.committed_revision,
+            stored,
+            replayed,
+            entries,
+        }
+    }
+
+    pub fn overlap(&self, member: &Outline) -> Overlap {
+        let committed = member
+            .replayed
+            .partition_point(|(record, _)| record.revision <= member.committed_revision);
+        Overlap {
+            kept: self.facts.clone(),
+            log: self.log_overlap(member),
+            stored: self.record_overlap(&member.stored),
+            replayed: self.record_overlap(&member.replayed[..committed]),
+            has_last_replayed: member
+                .replayed
+                .last()
+                .is_none_or(|(record, _)| self.has(record)),
+            may_hide_deletion: self.may_hide_deletion(member),
+            log_contradicts_database: self.log_contradicts_database(member),
+        }
+    }
+
+    fn log_overlap(&self, member: &Outline) -> LogOverlap {
+        let mut overlap = LogOverlap::default();
+        // etcd does not sync its log for a commit alone, so the database can show a later one.
+        let commit = member.facts.commit_index.max(member.facts.applied_index());
+        for &(index, entry) in member
+            .entries
+            .iter()
+            .filter(|_| self.facts.log != Condition::Absent)
+        {
+            let writes = usize::from(entry.kind == EntryKind::Write);
+            match self.log.entry(index) {
+                Some(kept) if kept == entry && entry.kind == EntryKind::Generic => {}
+                Some(kept) if kept == entry => overlap.last_shared = index,
+                // A leader writes each index only once in its term.
+                Some(kept) if index <= commit || kept.term == entry.term => {
+                    overlap.has_conflict = true;
+                    overlap.conflicting_writes += writes;
+                }
+                None if index <= self.facts.last_index.max(self.facts.applied_index()) => {}
+                None if index <= commit => {
+                    overlap.has_later_commit = true;
+                    overlap.later_writes += writes;
+                }
+                _ => {
+                    overlap.uncommitted_writes += writes;
+                    overlap.replicated_writes +=
+                        writes * usize::from(member.facts.follower_terms.contains(&entry.term));
+                }
+            }
+        }
+        overlap
+    }
+
+    fn record_overlap(&self, records: &[(Record, bool)]) -> RecordOverlap {
+        let mut overlap = RecordOverlap {
+            has_newest: records.last().is_some_and(|(record, _)| self.has(record)),
+            ..RecordOverlap::default()
+        };
+        let contents = LazyCell::new(|| {
+            let mut contents: Vec<_> = self
+                .stored
+                .all
+                .iter()
+                .chain(&self.replay.records.all)
+                .map(Record::content)
+                .collect();
+            contents.sort_unstable();
+            contents
+        });
+        let last_replayed = self
+            .replay
+            .records
+            .all
+            .last()
+            .filter(|_| self.has_replayed_revisions());
+        let last_revision = self
+            .facts
+            .revision
+            .max(last_replayed.map_or(0, |record| record.revision));
+        let (compacted, is_whole) = (
+            self.facts.compact_revision,
+            self.facts.database == Condition::Whole,
+        );
+        for (record, is_last) in records {
+            let count = match self.record_at(record) {
+                Some(kept) if kept.content() == record.content() => continue,
+                Some(kept)
+                    if kept.key == record.key
+                        && kept.value != DELETED
+                        && record.value != DELETED =>
+                {
+                    &mut overlap.altered
+                }
+                Some(_) => &mut overlap.own,
+                None if record.revision > last_revision => {
+                    overlap.later += 1;
+                    continue;
+                }
+                None if record.revision > compacted && is_whole => &mut overlap.own,
+                // A compaction keeps the last change of each key that still exists.
+                None => match self
+                    .stored
+                    .latest_of(record.key, compacted)
+                    .filter(|kept| is_whole && kept.value != DELETED)
+                {
+                    Some(kept) if kept.position() < record.position() => &mut overlap.own,
+                    Some(_) => continue,
+                    None => {
+                        overlap.absent += usize::from(*is_last && record.value != DELETED);
+                        continue;
+                    }
+                },
+            };
+            if contents.binary_search(&record.content()).is_ok() {
+                overlap.moved += 1;
+            } else {
+                *count += 1;
+            }
+        }
+        overlap
+    }
+
+    fn has_replayed_revisions(&self) -> bool {
+        self.is_continued || self.facts.is_replay_exact
+    }
+
+    fn record_at(&self, record: &Record) -> Option<&Record> {
+        let replayed = || {
+            self.replay
+                .records
+                .at(record.position())
+                .filter(|_| self.has_replayed_revisions())
+        };
+        self.stored.at(record.position()).or_else(replayed)
+    }
+
+    fn has(&self, record: &Record) -> bool {
+        self.record_at(record)
+            .is_some_and(|kept| kept.content() == record.content())
+    }
+
+    fn may_hide_deletion(&self, member: &Outline) -> bool {
+        let (revision, newest) = (
+            member.facts.revision,
+            member
+                .stored
+                .last()
+                .map_or(1, |(record, _)| record.revision),
+        );
+        if member.depth == Depth::Recent {
+            return revision > newest;
+        }
+        let mut keys: Vec<_> = member.stored.iter().map(|(record, _)| record.key).collect();
+        keys.sort_unstable();
+        let mut older = self
+            .stored
+            .latest()
+            .filter(|kept| kept.revision <= revision && kept.value != DELETED);
+        older.any(|kept| keys.binary_search(&kept.key).is_err())
+    }
+
+    /// A log often reaches further back than the records, which a compaction removes.
+    fn log_contradicts_database(&self, member: &Outline) -> bool {
+        let identity = &member.facts.identity;
+        let applied = identity.consistent_index.unwrap_or(member.facts.last_index);
+        let terms = identity
+            .term
+            .filter(|term| *term > 0)
+            .zip(self.log.entry(applied));
+        if terms.is_some_and(|(term, kept)| term != kept.term) {
+            return true;
+        }
+        let mut puts = member
+            .stored
+            .iter()
+            .map(|(record, _)| record)
+            .filter(|record| record.value != DELETED);
+        let is_unlogged = |record: &Record| {
+            self.record_at(record).is_none() && self.log.first_put(record.content()).is_none()
+        };
+        if !puts.next_back().is_some_and(is_unlogged) {
+            return false;
+        }
+        let has_no_gap_after = |index| {
+            self.log.after(index).len() as u64 == self.facts.last_index.saturating_sub(index)
+        };
+        (self.facts.beginning == Beginning::Empty && has_no_gap_after(0))
+            || puts.any(|older| {
+                self.log
+                    .first_put(older.content())
+                    .is_some_and(|index| index <= applied && has_no_gap_after(index))
+            })
+    }
+}
+
+fn select<T>(items: &[T], depth: Depth) -> impl Iterator<Item = &T> {
+    let older = if depth == Depth::All {
+        0
+    } else {
+        items.len().saturating_sub(NEWEST_ITEMS)
+    };
+    items[..older]
+        .iter()
+        .step_by(older.div_ceil(SAMPLED_ITEMS).max(1))
+        .chain(&items[older..])
+}

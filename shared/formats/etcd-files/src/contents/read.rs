@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Combines a database with its log.
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::facts::{Beginning, Condition, Facts};
+use super::log::Log;
+use super::records::{DELETED, Records};
+use super::replay::Replay;
+use super::{Depth, KeyMeasure, Outline, database};
+use crate::files::find_files;
+use crate::meta_pages::looks_like_bbolt;
+use crate::{DbError, FileSource, Source as _};
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Location {
+    /// A snapshot, a database or a data directory, which must exist.
+    Path(PathBuf),
+    /// A member's files, any of which may be missing.
+    Member { snap_dir: PathBuf, wal_dir: PathBuf },
+}
+
+/// A call of the method of [`Contents`] with the same name, for the inspector on a node.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum Query {
+    Outline(Depth),
+    Overlap(Box<Outline>),
+    KeyGroups,
+    Keys(Option<Vec<u16>>, KeyMeasure),
+}
+
+#[derive(Debug, Default)]
+pub struct Contents {
+    pub facts: Facts,
+    pub(super) stored: Records,
+    pub(super) log: Log,
+    pub(super) replay: Replay,
+    /// Whether the replay began at the database's last entry. Otherwise it covers the whole log.
+    pub(super) is_continued: bool,
+}
+
+impl Contents {
+    pub fn read(location: &Location) -> Result<Self, DbError> {
+        let (database, wal_dir) = match location {
+            Location::Member { snap_dir, wal_dir } => {
+                (Some(snap_dir.join("db")), Some(wal_dir.clone()))
+            }
+            Location::Path(path) => locate(path)?,
+        };
+        let (stored, mut facts) = read_if_present(database.as_deref(), database::read)?;
+
+        let log = read_if_present(wal_dir.as_deref(), |path| Log::read(path, &mut facts))?;
+
+        let applied = facts.identity.consistent_index;
+        let newest = stored.all.iter().rfind(|record| record.value != DELETED);
+        facts.is_database_from_log = newest
+            .is_some_and(|record| log.first_put(record.content()).is_some())
+            || applied.is_some_and(|applied| {
+                log.puts
+                    .iter()
+                    .all(|put| put.has_lease || put.index > applied)
+            });
+        let has_no_gap_after =
+            |index| log.after(index).len() as u64 == facts.last_index.saturating_sub(index);
+        let (applied, commit) = (
+            facts.applied_index(),
+            facts.commit_index.max(facts.applied_index()),
+        );
+        let is_continued = facts.database == Condition::Whole
+            && (facts.is_database_from_log || log.entries.is_empty())
+            && has_no_gap_after(applied);
+        let replay = if is_continued {
+            Replay::default().run(&stored, facts.revision, log.after(applied), commit)
+        } else if (facts.beginning == Beginning::Empty && has_no_gap_after(0))
+            || facts.log == Condition::Absent
+        {
+            Replay::default().run(&Records::default(), 1, &log.entries, commit)
+        } else {
+            Replay::guessing().run(&Records::default(), 1, &log.entries, commit)
+        };
+        let is_restricted = replay.is_restricted
+            || !facts.identity.alarms.is_empty()
+            || facts.identity.auth_is_enabled;
+        facts.is_replay_exact =
+            !replay.has_guessed && (!is_restricted || replay.records.all.is_empty());
+        Ok(Self {
+            facts,
+            stored,
+            log,
+            replay,
+            is_continued,
+        })
+    }
+
+    /// Stands for data of which only the revision is known.
+    pub fn at_revision(revision: i64) -> Self {
+        let facts = Facts {
+            revision,
+            compact_revision: revision,
+            ..Facts::default()
+        };
+        Self {
+            facts,
+            ..Self::default()
+        }
+    }
+}
+
+fn locate(path: &Path) -> Result<(Option<PathBuf>, Option<PathBuf>), DbError> {
+    let files = find_files(path, None)?;
+    let is_database =
+        || FileSource::open(path).map(|file| !file.is_empty() && looks_like_bbolt(&file));
+    if !path.is_dir()
+        && (files.database.is_none() || !is_database().map_err(|error| DbError::io(path, error))?)
+    {
+        return Err(DbError::NotEtcd {
+            path: path.to_owned(),
+            why: "it is neither a snapshot nor a database".to_owned(),
+        });
+    }
+    Ok((files.database, files.wal_dir))
+}
+
+fn read_if_present<T: Default>(
+    path: Option<&Path>,
+    read: impl FnOnce(&Path) -> io::Result<T>,
+) -> Result<T, DbError> {
+    let Some(path) = path else {
+        return Ok(T::default());
+    };
+    match read(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(T::default()),
+        result => result.map_err(|error| DbError::io(path, error)),
+    }
+}

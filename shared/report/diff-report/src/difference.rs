@@ -1,0 +1,114 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The result of a comparison, as `diff -o json` prints it and as a journal keeps it.
+
+use etcd_files::contents::{Beginning, Change, Condition, Facts};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Difference {
+    pub a: Side,
+    pub b: Side,
+    pub only_in_a: Vec<String>,
+    pub different: Vec<String>,
+    pub only_in_b: Vec<String>,
+    /// Whether etcd's users, its roles or the use of authentication differ. `None` if they were not compared.
+    pub auth_differs: Option<bool>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Side {
+    pub name: String,
+    pub revision: i64,
+    pub keys: u64,
+    /// What the files show of how the data came to be.
+    pub origin: Vec<String>,
+    /// Why the result is partial.
+    pub limits: Vec<String>,
+}
+
+impl Side {
+    pub fn new(name: &str, facts: &Facts, keys: u64) -> Self {
+        let is_restored = facts.beginning == Beginning::Restored;
+        let origins = [
+            (is_restored, "restored from a snapshot"),
+            (
+                facts.beginning == Beginning::Empty && facts.is_database_from_log,
+                "started empty",
+            ),
+            (
+                !is_restored && facts.revision >= model::REVISION_BUMP,
+                "has a revision that suggests an earlier restore",
+            ),
+            (
+                facts.forced_at().is_some(),
+                "started with --force-new-cluster",
+            ),
+            (
+                facts.is_database_ahead_of_log() && facts.log == Condition::Whole,
+                "has a write-ahead log that is older than its database",
+            ),
+        ];
+        Self {
+            name: name.to_owned(),
+            revision: facts.revision,
+            keys,
+            origin: origins
+                .iter()
+                .filter(|(applies, _)| *applies)
+                .map(|(_, text)| (*text).to_owned())
+                .collect(),
+            limits: facts.limits().into_iter().map(str::to_owned).collect(),
+        }
+    }
+}
+
+impl Difference {
+    pub fn add(&mut self, change: Change, key: String) {
+        match change {
+            // Every snapshot that an operation takes has that operation's lock.
+            _ if key == model::LOCK_KEY => {}
+            Change::OnlyInFirst => self.only_in_a.push(key),
+            Change::Differs => self.different.push(key),
+            Change::OnlyInSecond => self.only_in_b.push(key),
+        }
+    }
+
+    pub fn sort(&mut self) {
+        for keys in [
+            &mut self.only_in_a,
+            &mut self.different,
+            &mut self.only_in_b,
+        ] {
+            keys.sort_unstable();
+        }
+    }
+
+    #[must_use]
+    pub fn reversed(self) -> Self {
+        Self {
+            a: self.b,
+            b: self.a,
+            only_in_a: self.only_in_b,
+            only_in_b: self.only_in_a,
+            ..self
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.only_in_a.is_empty()
+            && self.different.is_empty()
+            && self.only_in_b.is_empty()
+            && self.auth_differs != Some(true)
+    }
+
+    pub fn is_partial(&self) -> bool {
+        !(self.a.limits.is_empty() && self.b.limits.is_empty())
+    }
+
+    /// Whether both comparisons found the same keys.
+    pub fn has_keys_of(&self, other: &Self) -> bool {
+        (&self.only_in_a, &self.different, &self.only_in_b)
+            == (&other.only_in_a, &other.different, &other.only_in_b)
+    }
+}

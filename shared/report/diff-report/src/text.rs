@@ -1,0 +1,120 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! The lines that `diff`, a choice and a plan show.
+
+use base::human::pluralize;
+use base::terminal::printable;
+
+use crate::groups::Groups;
+use crate::{Difference, Side};
+
+const GROUPS_IN_REPORT: usize = 40;
+const GROUPS_IN_CHOICE: usize = 6;
+
+impl Side {
+    fn line(&self) -> String {
+        let facts = [
+            pluralize(self.keys, "key"),
+            format!("revision {}", self.revision),
+        ];
+        format!(
+            "{}: {}",
+            printable(&self.name),
+            [&facts[..], &self.origin].concat().join(", ")
+        )
+    }
+}
+
+impl Difference {
+    pub fn report(&self) -> String {
+        let mut lines = vec![
+            format!("A is {}", self.a.line()),
+            format!("B is {}", self.b.line()),
+            String::new(),
+        ];
+        lines.extend(self.sections(["Only in A", "Different", "Only in B"], GROUPS_IN_REPORT));
+        if self.is_empty() {
+            let sentence = if self.is_partial() {
+                "No difference was found in what could be compared."
+            } else {
+                "Both have the same keys and values."
+            };
+            lines.push(sentence.to_owned());
+        }
+        lines.extend(self.remarks());
+        lines.join("\n")
+    }
+
+    /// Says what it means to give up the side `a` and keep `b`.
+    pub fn loss_lines(&self) -> Vec<String> {
+        let name = printable(&self.a.name);
+        let mut lines = vec![
+            format!("Kept is {}", self.b.line()),
+            format!("Given up is {}", self.a.line()),
+        ];
+        let headings = [
+            &format!("Lost, because only {name} has them"),
+            "Replaced by the kept version",
+            &format!("Kept, although {name} deleted or never had them"),
+        ];
+        lines.extend(self.sections(headings, GROUPS_IN_CHOICE));
+        lines.extend(self.remarks());
+        lines
+    }
+
+    /// Completes the sentence "This loses ...", if the side `a` of each difference is given up.
+    pub fn loss_of(all: &[Self]) -> String {
+        let keys = all
+            .iter()
+            .flat_map(|one| one.only_in_a.iter().chain(&one.different));
+        let total = Groups::of(keys.collect::<std::collections::BTreeSet<_>>()).total();
+        let names = all
+            .iter()
+            .map(|one| printable(&one.a.name))
+            .collect::<Vec<_>>()
+            .join(" or ");
+        let deletions = if all.iter().all(|one| one.only_in_b.is_empty()) {
+            ""
+        } else {
+            ", and any deletions there"
+        };
+        let unread = if all.iter().any(Self::is_partial) {
+            ", as far as the data could be compared"
+        } else {
+            ""
+        };
+        format!("{total} as found in {names}{deletions}{unread}")
+    }
+
+    fn sections(&self, headings: [&str; 3], limit: usize) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (heading, keys) in
+            headings
+                .iter()
+                .zip([&self.only_in_a, &self.different, &self.only_in_b])
+        {
+            if !keys.is_empty() {
+                let groups = Groups::of(keys);
+                lines.push(format!("{heading}: {}", groups.total()));
+                lines.extend(groups.lines(limit).iter().map(|line| format!("  {line}")));
+            }
+        }
+        lines
+    }
+
+    fn remarks(&self) -> impl Iterator<Item = String> {
+        let partial = [&self.a, &self.b]
+            .into_iter()
+            .filter(|side| !side.limits.is_empty());
+        let partial = partial.map(|side| {
+            format!(
+                "The result is partial for {}: {}.",
+                printable(&side.name),
+                side.limits.join(", and ")
+            )
+        });
+        let auth = (self.auth_differs == Some(true))
+            .then(|| "etcd's own users, roles or authentication setting differ.".to_owned());
+        auth.into_iter().chain(partial)
+    }
+}

@@ -1,0 +1,249 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Incidents in which writes were once lost or the advice did not end.
+
+use lab::{Output, assert_contains, assert_lacks, printed_commands};
+
+use crate::event::Event::{self, *};
+use crate::event::Files;
+use crate::site::Site;
+
+/// n1 and n2 have gone back to old copies and taken more writes than n3 has of its own.
+fn old_majority(name: &str, before: &[Event], on_n3: &[Event]) -> Site {
+    let back = [Write, Crash, GoBack(0, Files::All), GoBack(1, Files::All)];
+    Site::after(
+        name,
+        &[
+            &[Write, Backup],
+            before,
+            &back,
+            on_n3,
+            &[Start(0), Start(1), Write, Write, Write, Write],
+        ]
+        .concat(),
+    )
+}
+
+/// Checks that `repair` names what is lost, and that one command of the operator is enough.
+fn assert_one_choice(mut site: Site, choice: usize) {
+    let text = site.user.expect_replace(
+        "repair --yes",
+        3,
+        &["Lost, because only", "secrets in shop", "or choice B"],
+    );
+    assert_lacks(&text, "=W0");
+    assert_eq!(site.repair_and_check(|_| choice).len(), 1);
+}
+
+fn assert_automatic(name: &str, events: &[Event]) -> Site {
+    let mut site = Site::after(name, events);
+    assert_eq!(site.repair_and_check(|_| 0), [""; 0]);
+    site
+}
+
+#[test]
+fn newer_data_without_a_log() {
+    assert_one_choice(old_majority("no-log", &[], &[Lose(2, Files::Log)]), 1);
+}
+
+#[test]
+fn newer_data_with_its_old_log() {
+    assert_one_choice(old_majority("old-log", &[], &[GoBack(2, Files::Log)]), 0);
+}
+
+#[test]
+fn newer_data_with_a_damaged_log() {
+    let site = old_majority("bad-log", &[], &[DamageLog(2)]);
+    site.user
+        .expect_replace("node n3 --yes", 3, &["(more-data-than-here)"]);
+    assert_one_choice(site, 1);
+}
+
+#[test]
+fn the_operator_picks_in_a_terminal() {
+    let site = old_majority("pick", &[ListAlarms], &[]);
+    site.user
+        .expect_replace("node n3 --yes", 3, &["(more-data-than-here)"]);
+    let terminal = site.user.shell(&format!(
+        "script -qec '{}' /dev/null",
+        site.user.replace("repair")
+    ));
+    Output::with_input(terminal, "a\nn3\n").expect(0, &["type A or B", "differences.json"]);
+    let cleanup = site
+        .user
+        .expect_replace("cleanup n3", 4, &["the old data has at least"]);
+    let difference = site
+        .user
+        .run(&format!(
+            "{} -o json",
+            printed_commands(&cleanup).next().unwrap()
+        ))
+        .json();
+    assert_eq!(difference["a_in_b"]["result"], "own-writes");
+    assert!(
+        lab::items(&difference["only_in_a"])
+            .all(|key| site.listed_keys().contains(key.as_str().unwrap()))
+    );
+}
+
+#[test]
+fn a_resumed_run_compares_again() {
+    let interrupted = [
+        Write,
+        Backup,
+        Write,
+        Kill(2),
+        DestroyMeta(2),
+        PauseRepair("save"),
+        KillRepair,
+        Kill(0),
+        Kill(1),
+    ];
+    let back = [
+        GoBack(0, Files::All),
+        GoBack(1, Files::All),
+        Start(0),
+        Start(1),
+        Write,
+        Write,
+    ];
+    assert_one_choice(
+        Site::after("resumed", &[&interrupted[..], &back].concat()),
+        0,
+    );
+}
+
+#[test]
+fn a_member_that_ran_alone_and_is_corrupt() {
+    assert_one_choice(
+        Site::after(
+            "alone",
+            &[Write, Kill(2), RunAlone(2), DestroyMeta(2), Write, Write],
+        ),
+        0,
+    );
+}
+
+#[test]
+fn a_frozen_and_a_forced_member() {
+    let mut site = Site::after("frozen", &[Write, Freeze(2), Kill(1), Force(1)]);
+    assert!(site.repair_and_check(|_| 0).len() <= 2);
+}
+
+#[test]
+fn a_corrupt_member_is_replaced_after_compactions() {
+    let site = assert_automatic(
+        "compacted",
+        &[
+            Write,
+            Kill(2),
+            DestroyMeta(2),
+            Lose(2, Files::Log),
+            Write,
+            Write,
+            Compact,
+        ],
+    );
+    assert_contains(
+        &site.user.expect_replace("cleanup n3", 4, &[]),
+        "it is unknown whether the old data has writes",
+    );
+}
+
+#[test]
+fn a_stopped_copy_of_a_peer_and_a_corrupt_member() {
+    assert_automatic(
+        "copy",
+        &[
+            Write,
+            Crash,
+            DestroyMeta(0),
+            CopyPeer(2, 1, Files::All),
+            Start(2),
+        ],
+    );
+}
+
+#[test]
+fn a_running_copy_of_a_peer() {
+    let site = assert_automatic(
+        "twin",
+        &[
+            Write,
+            Kill(1),
+            Write,
+            CopyPeer(2, 1, Files::All),
+            Start(1),
+            Write,
+            Write,
+        ],
+    );
+    let list = site.etcdctl(&["member", "list"]);
+    ["n1,", "n2,", "n3,"]
+        .iter()
+        .for_each(|name| assert_contains(&list, name));
+}
+
+#[test]
+fn a_survivor_is_killed_during_a_replacement() {
+    assert_automatic(
+        "killed",
+        &[
+            Write,
+            Kill(2),
+            DestroyMeta(2),
+            PauseRepair("set-aside"),
+            Kill(1),
+            KillRepair,
+        ],
+    );
+}
+
+#[test]
+fn a_survivor_becomes_corrupt_after_the_removal() {
+    let mut site = Site::after("second", &[Write, Kill(2), DestroyMeta(2)]);
+    // Only the journal then leads to the node of the removed member.
+    site.user.access = "--ssh n1".to_owned();
+    for event in [PauseRepair("add"), Kill(1), DestroyMeta(1), KillRepair] {
+        site.apply(event);
+    }
+    assert_eq!(site.repair_and_check(|_| 0), [""; 0]);
+}
+
+#[test]
+fn a_backup_is_restored_over_a_working_cluster() {
+    let mut site = Site::after("overwrite", &[Write, Backup]);
+    site.user
+        .expect_health("diff backup.db", 0, &["the same keys and values"]);
+    site.apply(Write);
+    site.user.expect_health(
+        "diff backup.db",
+        3,
+        &[
+            "Only in A: 3 objects",
+            "Different: 3 objects",
+            "Only in B: 9 objects",
+        ],
+    );
+    let refusal = site.user.expect_replace(
+        "recover --snapshot backup.db --accept-data-loss --yes",
+        3,
+        &["(has-quorum)"],
+    );
+    let command = printed_commands(&refusal)
+        .next()
+        .unwrap()
+        .replace("--dry-run", "--yes");
+    site.user.expect(
+        &command,
+        0,
+        &["has them: 9 objects", "snapshot from before"],
+    );
+    assert_eq!(site.listed_keys().len(), 15);
+    site.user.expect_health("diff backup.db", 0, &[]);
+    site.user.expect(
+        "kubectl etcd-health diff backup.db .local/state/kubectl-etcd/snapshots/*-before.db",
+        3,
+        &["Only in B: 9 objects"],
+    );
+}

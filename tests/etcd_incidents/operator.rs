@@ -1,0 +1,131 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Follows the advice to its end, and checks the result.
+
+use std::collections::BTreeSet;
+
+use lab::{items_if_any, printed_commands};
+use serde_json::Value;
+
+use crate::ledger::stored;
+use crate::site::{NODES, Site};
+
+const MAX_REPAIRS: usize = 5;
+const MAX_REFERRALS: usize = 4;
+const CONSENTS: [&str; 3] = ["--even-if-more-data", "--accept-data-loss", "--overwrite"];
+
+impl Site {
+    /// Repairs the cluster under a writer. `pick` selects one of so many choices. Returns the commands that were
+    /// needed in addition to `repair --yes`.
+    pub fn repair_and_check(&mut self, mut pick: impl FnMut(usize) -> usize) -> Vec<String> {
+        self.ledger
+            .keep_those_in(&NODES.map(|node| self.data_dir(node)));
+        let (writer, mut followed) = (self.writer(), Vec::new());
+        let has_ended = (0..MAX_REPAIRS).any(|_| {
+            let listed = self.listed_keys();
+            let output = self
+                .user
+                .run(&self.user.replace("repair --yes -o json --wait 40s"));
+            assert_eq!(listed, self.listed_keys(), "`repair --yes` gave up data");
+            if output.code == Some(0) && self.is_complete() {
+                return true;
+            }
+            let report: Value = output.stdout.parse().unwrap_or_default();
+            let commands = |advice: &Value| -> Vec<String> {
+                let lines = items_if_any(&advice["commands"]).filter_map(Value::as_str);
+                // No machine is gone or retired here.
+                lines
+                    .filter(|line| {
+                        line.contains("etcd-replace ") && !line.contains(" remove ")
+                            || line.contains("systemctl stop")
+                    })
+                    .map(str::to_owned)
+                    .collect()
+            };
+            if let Some(step) =
+                items_if_any(&report["plan"]["steps"]).find(|step| !commands(step).is_empty())
+            {
+                let mut choices: Vec<_> = items_if_any(&step["choices"])
+                    .map(commands)
+                    .filter(|lines| !lines.is_empty())
+                    .collect();
+                let chosen = if choices.is_empty() {
+                    commands(step)
+                } else {
+                    choices.remove(pick(choices.len()))
+                };
+                chosen
+                    .into_iter()
+                    .for_each(|line| self.follow(line, &mut followed));
+            }
+            false
+        });
+        drop(writer);
+        println!("followed: {followed:?}");
+        assert!(has_ended, "the advice does not end");
+
+        // A write of the checker's own follows any that timed out for the writer.
+        self.etcdctl(&["put", "/last", "1"]);
+        let [first, second, third] = NODES.map(|node| stored(&|| self.lab.etcdctl(node)));
+        assert!(
+            first == second && first == third,
+            "the members serve different data"
+        );
+        let lost = self.ledger.lost(&first);
+        let has_consented = followed
+            .iter()
+            .any(|line| CONSENTS.iter().any(|flag| line.contains(flag)));
+        assert!(
+            lost.is_empty() || has_consented,
+            "writes were lost without consent: {lost:?}"
+        );
+        let unlisted = &lost - &self.listed_keys();
+        assert!(
+            unlisted.is_empty(),
+            "writes were lost without being listed: {unlisted:?}"
+        );
+        println!("result: {} keys, {} given up", first.len(), lost.len());
+        followed
+    }
+
+    /// Runs a command, and then the one that its refusal names.
+    fn follow(&self, mut line: String, followed: &mut Vec<String>) {
+        for _ in 0..MAX_REFERRALS {
+            line = line.replace(" --dry-run", "");
+            let yes = if line.contains("etcd-replace ") {
+                " --yes"
+            } else {
+                ""
+            };
+            let output = self.user.run(&format!("timeout 180 {line}{yes}"));
+            followed.push(line);
+            match printed_commands(&output.stderr).find(|next| next.contains("etcd-replace ")) {
+                Some(next) if output.code == Some(3) => line = next.to_owned(),
+                _ => return,
+            }
+        }
+    }
+
+    fn is_complete(&self) -> bool {
+        self.lab.member_list(self.serving()).is_ok_and(|members| {
+            members.len() == NODES.len() && members.iter().all(|member| !member.is_learner)
+        })
+    }
+
+    /// The keys that the journals list as given up.
+    pub fn listed_keys(&self) -> BTreeSet<String> {
+        let lists = self
+            .user
+            .runs()
+            .filter_map(|run| std::fs::read_to_string(run.join("differences.json")).ok());
+        let differences: Vec<Value> = lists
+            .flat_map(|text| serde_json::from_str::<Vec<_>>(&text).unwrap())
+            .collect();
+        let keys = differences.iter().flat_map(|one| {
+            ["only_in_a", "different", "only_in_b"].map(|field| lab::items(&one[field]))
+        });
+        keys.flatten()
+            .map(|key| key.as_str().unwrap().to_owned())
+            .collect()
+    }
+}
