@@ -97,7 +97,10 @@ impl Site {
             } else {
                 ""
             };
-            let output = self.user.run(&format!("timeout 180 {line}{yes}"));
+            let output = self.user.run(&format!(
+                "timeout 180 sh -c {}",
+                shlex::try_quote(&format!("{line}{yes}")).unwrap()
+            ));
             followed.push(line);
             match printed_commands(&output.stderr).find(|next| next.contains("etcd-replace ")) {
                 Some(next) if output.code == Some(3) => line = next.to_owned(),

@@ -70,6 +70,10 @@ impl Repair {
                 replace_first_step(plan, kind, completed);
                 self.refusals = refusals;
             }
+            Ok(refusals)
+                if refusals
+                    .iter()
+                    .all(|it| it.id == planner::RefusalId::HasQuorum) => {}
             Ok(refusals) => output::print_refusals(self.environment.printer, &refusals),
             Err(error) if error.kind() == Kind::Interrupted => return Err(error),
             Err(error) => self.environment.printer.warning(&format!(

@@ -43,7 +43,7 @@ pub async fn prepare(
         .list_differences(&replacement.context)
         .await;
     let (mut refusals, state) = (replacement.summary().refusals, &replacement.state);
-    refusals.retain(|refusal| refusal.id != RefusalId::ProcessPaused);
+
     // Even data that is contained may be a backup to which the operator wants to return.
     if let Some(containment) = state.old_data.containment().filter(|_| refusals.is_empty()) {
         let sentence = containment.describe(&state.target.name, "the running cluster");
@@ -62,11 +62,12 @@ pub async fn prepare(
 /// Shows the plan, asks for confirmation and runs it. Returns the exit code.
 pub async fn keep(data: KeptData, mut environment: Environment) -> Result<u8, ShownError> {
     match data {
-        KeptData::Cluster {
-            replaced,
-            overridden,
-        } => {
-            environment.options.choices.overridden.extend(overridden);
+        KeptData::Cluster { replaced } => {
+            environment
+                .options
+                .choices
+                .overridden
+                .push(RefusalId::MoreDataThanHere);
             match cancel_on_interrupt(Box::pin(Repair::open(environment, &replaced))).await? {
                 Repair::Replace(mut replacement) => {
                     command::start(&mut *replacement, Mode::default()).await

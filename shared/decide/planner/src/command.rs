@@ -41,10 +41,7 @@ pub struct Command {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeptData {
     /// Keeps the running cluster, and replaces this member.
-    Cluster {
-        replaced: String,
-        overridden: Vec<crate::RefusalId>,
-    },
+    Cluster { replaced: String },
     /// Recovers the cluster from this member.
     Member {
         source: String,

@@ -130,6 +130,8 @@ pub fn judge(member: &Facts, overlap: &Overlap, circumstances: Circumstances) ->
     };
     let start_hazard = if containment.needs_consent() {
         Some(containment.describe("it", "the cluster"))
+    } else if member.database == Condition::Absent && member.log != Condition::Absent {
+        Some("its database is missing".to_owned())
     } else if member.is_database_ahead_of_log() {
         Some("its write-ahead log ends before its database".to_owned())
     } else if log.has_conflict || log.has_later_commit {
@@ -225,7 +227,7 @@ fn find_sign(
         && common == 0;
     let is_ahead = log.has_conflict
         || log.has_later_commit
-        || overlap.log_contradicts_database && !(log_covers_database && member.database == Condition::Damaged)
+        || overlap.log_contradicts_database
         || member.is_database_ahead_of_log() && member.log == Condition::Whole
         || !log_covers_database && overlap.stored.moved + mismatches(overlap.replayed) > 0
         // Whoever elected a leader without these entries must have lost them.

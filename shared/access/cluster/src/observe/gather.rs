@@ -402,6 +402,7 @@ impl Collector {
             self.recheck(reason).await;
             list = reference_list::choose(&self.probes, &self.processes, &expected.members);
         }
+        super::overwritten::correct(&mut list.members, &self.processes, &self.probes);
         let note = reference_list::replaced_cluster_note(&list, &self.probes, expected);
         self.notes.extend(note);
         list

@@ -15,6 +15,7 @@ mod named;
 mod neighbours;
 mod no_quorum;
 mod node_load;
+mod overwritten;
 mod peer_links;
 mod peer_traffic;
 mod pod_probe;

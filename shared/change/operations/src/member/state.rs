@@ -257,7 +257,14 @@ impl TargetState {
     /// be reused: it has never started, or it is a successor that passes [`Self::can_keep_id`].
     pub(crate) fn id_to_remove(&self) -> Option<MemberId> {
         let entry = self.entry()?;
-        if !entry.is_started() || (self.entry_is_successor() && self.can_keep_id(entry)) {
+        // A restore of the other members lists this one as never started, under the id that its old files have.
+        let has_old_data = match &self.unfinished_run {
+            Some(run) => run.old_id == Some(entry.id),
+            None => self.data_matches_entry() && self.node.runtime != RuntimeState::Running,
+        };
+        if (!entry.is_started() && !has_old_data)
+            || (self.entry_is_successor() && self.can_keep_id(entry))
+        {
             return None;
         }
         Some(entry.id)

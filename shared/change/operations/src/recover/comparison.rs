@@ -100,6 +100,18 @@ impl Recovery {
             let data = self.members[at]
                 .stored_data()
                 .filter(|_| source.log != Some(at))?;
+            if source
+                == (Source {
+                    base: BaseData::Member(at),
+                    log: None,
+                })
+            {
+                // Even the last entries of a log that cannot be replayed may have been acknowledged.
+                let found = data.difference(&self.source_data(source)?).await.ok()?;
+                let at_least =
+                    found.only_in_a.len() + found.different.len() + found.only_in_b.len();
+                return (at_least > 0).then_some(Containment::OwnWrites { at_least });
+            }
             // On another member's database, the log leads further than its owner's files show.
             let kept_may_lag = source.log.is_some_and(|owner| {
                 ![BaseData::Member(owner), BaseData::Empty].contains(&source.base)
@@ -236,20 +248,14 @@ impl Recovery {
             let is_open = matches!(
                 member.containment,
                 None | Some(Containment::Unknown { sign: None, .. })
-            ) || self.record.choices.overwrite;
+            ) || self.record.choices.overwrite
+                && member.containment == Some(Containment::Contained);
             if is_open && source.base != BaseData::Salvaged {
                 let mut result = containment(&data, &kept, false).await;
                 match &mut result {
                     Containment::OwnWrites { .. } => found.push(member.name().to_owned()),
                     // The result has no log, in which it could show that it shares a restore with the member.
-                    Containment::Unknown { sign, .. }
-                        if !member
-                            .containment
-                            .as_ref()
-                            .is_some_and(Containment::needs_consent) =>
-                    {
-                        *sign = None
-                    }
+                    Containment::Unknown { sign, .. } => *sign = None,
                     _ => {}
                 }
                 member.containment = Some(result);

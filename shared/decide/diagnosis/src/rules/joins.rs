@@ -110,7 +110,9 @@ impl ClusterView<'_> {
         let config = &member.observed.process.as_ref()?.config;
         let cluster = self.observation.cluster_id?;
         // Leave alone an etcd that may be running. Adding a member needs a quorum.
-        if !member.is_down() || !self.quorum_holds() {
+        if !(member.is_down() || member.process_state() == model::ProcessState::Paused)
+            || !self.quorum_holds()
+        {
             return None;
         }
         let peers = self.initial_peers(config);

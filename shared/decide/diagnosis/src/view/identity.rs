@@ -139,6 +139,16 @@ impl<'a> ClusterView<'a> {
         (Some(cluster_id([voter.id()])) == self.observation.cluster_id).then_some(voter)
     }
 
+    /// The healthy member on another machine whose id is in this member's files, or in its responses.
+    pub fn copied_peer(&self, member: &MemberView<'_>) -> Option<&MemberView<'a>> {
+        let stored = member
+            .storage()
+            .and_then(|storage| Some(storage.identity?.member));
+        let id = stored.or(member.observed.header().map(|header| header.member_id))?;
+        self.member(id)
+            .filter(|owner| owner.works_apart_from(member))
+    }
+
     /// The highest revision among this cluster's members.
     pub fn revision(&self) -> Option<i64> {
         let answering = self.members.iter().filter(|m| m.answers_as_listed);
@@ -149,6 +159,24 @@ impl<'a> ClusterView<'a> {
 impl MemberView<'_> {
     pub fn revision(&self) -> Option<i64> {
         Some(self.observed.header()?.revision)
+    }
+
+    /// Whether this member is healthy, and cannot be using the directory or the address of `other`.
+    pub fn works_apart_from(&self, other: &MemberView<'_>) -> bool {
+        let processes = self
+            .observed
+            .process
+            .as_ref()
+            .zip(other.observed.process.as_ref());
+        self.health.is_healthy()
+            && !other.health.is_healthy()
+            && self.endpoint() != other.endpoint()
+            && !other
+                .target()
+                .client_urls
+                .iter()
+                .any(|url| url == self.endpoint())
+            && processes.is_some_and(|(own, other)| own.seen_on != other.seen_on)
     }
 
     /// Whether the member's log shows that the cluster removed it.

@@ -23,7 +23,15 @@ const ATTEMPTS: usize = 4;
 /// etcd's own limit for a request in the log is 10 MiB.
 const MAX_RECORD_BYTES: u64 = 64 << 20;
 
-pub(super) fn read(path: &Path) -> io::Result<(Records, Facts)> {
+/// Which pages of an undamaged database are read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Pages {
+    Committed,
+    /// Also those of a commit that a crash interrupted. Clients were told that their writes succeeded.
+    All,
+}
+
+pub(super) fn read(path: &Path, pages: Pages) -> io::Result<(Records, Facts)> {
     let mut attempts = 1..ATTEMPTS;
     loop {
         let file = FileSource::open(path)?;
@@ -34,7 +42,7 @@ pub(super) fn read(path: &Path) -> io::Result<(Records, Facts)> {
                     || compute_trailer(&file).is_ok_and(|trailer| trailer.matches())
             };
             let checksum = Builder::new().spawn_scoped(scope, check);
-            let (records, mut facts) = read_once(&file);
+            let (records, mut facts) = read_once(&file, pages);
             // A snapshot whose checksum was cut has neither the size of a snapshot nor that of a database.
             let has_valid_size = has_trailer(file.len()) || file.len().is_multiple_of(512);
             if !checksum.map_or_else(|_| check(), |thread| thread.join().unwrap_or(false))
@@ -57,7 +65,7 @@ pub(super) fn read(path: &Path) -> io::Result<(Records, Facts)> {
     }
 }
 
-fn read_once(file: &dyn Source) -> (Records, Facts) {
+fn read_once(file: &dyn Source, pages: Pages) -> (Records, Facts) {
     let metas = read_metas(file);
     let newest = metas.iter().flatten().max_by_key(|meta| meta.txid);
     let (mut sink, mut facts) = (
@@ -78,7 +86,7 @@ fn read_once(file: &dyn Source) -> (Records, Facts) {
     if last.is_none() || metas.iter().any(Result::is_err) {
         facts.database = Condition::Damaged;
     }
-    if facts.database == Condition::Damaged {
+    if facts.database == Condition::Damaged || pages == Pages::All {
         let page_size = newest.map_or(DEFAULT_PAGE_BYTES, |meta| meta.page_size);
         let root = BucketHeader {
             root: 0,

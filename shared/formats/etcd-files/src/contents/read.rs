@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use super::database::Pages;
 use super::facts::{Beginning, Condition, Facts};
 use super::log::Log;
 use super::records::{DELETED, Records};
@@ -51,9 +52,21 @@ impl Contents {
             }
             Location::Path(path) => locate(path)?,
         };
-        let (stored, mut facts) = read_if_present(database.as_deref(), database::read)?;
+        let read_database =
+            |pages| read_if_present(database.as_deref(), |path| database::read(path, pages));
+        let (mut stored, mut facts) = read_database(Pages::Committed)?;
 
         let log = read_if_present(wal_dir.as_deref(), |path| Log::read(path, &mut facts))?;
+
+        let is_directory = !matches!(location, Location::Path(path) if !path.is_dir());
+        let lacks_last_entries = facts.log == Condition::Absent
+            || facts.is_database_ahead_of_log()
+            || facts.has_unread_end && facts.last_index == facts.applied_index();
+        if is_directory && lacks_last_entries && facts.database == Condition::Whole {
+            let all;
+            (stored, all) = read_database(Pages::All)?;
+            (facts.revision, facts.stored_records) = (all.revision, all.stored_records);
+        }
 
         let applied = facts.identity.consistent_index;
         let newest = stored.all.iter().rfind(|record| record.value != DELETED);
@@ -70,8 +83,18 @@ impl Contents {
             facts.applied_index(),
             facts.commit_index.max(facts.applied_index()),
         );
+        // An older copy of the database's own log adds nothing to it.
+        let is_log_in_database = || {
+            let last = log.puts.iter().max_by_key(|put| put.index);
+            last.is_none_or(|put| {
+                stored
+                    .all
+                    .iter()
+                    .any(|record| record.content() == put.content)
+            })
+        };
         let is_continued = facts.database == Condition::Whole
-            && (facts.is_database_from_log || log.entries.is_empty())
+            && (facts.is_database_from_log || is_log_in_database())
             && has_no_gap_after(applied);
         let replay = if is_continued {
             Replay::default().run(&stored, facts.revision, log.after(applied), commit)

@@ -73,28 +73,11 @@ pub(super) fn with_choices(
 /// The choice between the cluster's data and the member's. `verb` is the subcommand that keeps the cluster's.
 pub(crate) fn data_choices(state: &TargetState, options: &Options, verb: &str) -> [Choice; 2] {
     let (member, name) = (&state.target.name, quote(&state.target.name));
-    let mut overridden = vec![RefusalId::MoreDataThanHere];
-    let blockers = state
-        .candidate(options)
-        .blockers()
-        .into_iter()
-        .map(|blocker| blocker.id);
-    overridden.extend(
-        blockers.filter(|id| {
-            *id == RefusalId::ProcessPaused && verb == "node" && !options.overrides(*id)
-        }),
-    );
-    let flags = overridden
-        .iter()
-        .filter_map(|id| id.override_flag())
-        .collect::<Vec<_>>()
-        .join(" ");
-    let line = options.command_with_flags(&format!("{verb} {name} {flags}"));
+    let line = options.command_with_flags(&format!("{verb} {name} --even-if-more-data"));
     let replace = match verb {
         "node" => Command::keep(
             KeptData::Cluster {
                 replaced: member.clone(),
-                overridden,
             },
             &options.access_flags,
             line,

@@ -113,14 +113,9 @@ fn evidence_of_other_member(state: &TargetState, candidate: &Candidate<'_>) -> O
             .chain(candidate.also_removed())
             .find(|m| m.id() == identity.member)?;
         // If that member works elsewhere, this is a copy of its directory.
-        let is_copy = other.health.is_healthy()
-            && other.observed.process.is_some()
-            && !state.target.has_any_peer_url(&other.target().peer_urls)
-            && !state
-                .target
-                .client_urls
-                .iter()
-                .any(|url| url == other.endpoint());
+        let is_copy = candidate
+            .member()
+            .is_some_and(|member| other.works_apart_from(member));
         return (!is_copy && !was_checked_by_this_run(state))
             .then(|| format!("its data belongs to member {}", other.label()));
     }

@@ -335,6 +335,10 @@ fn check_unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
 }
 
 fn check_duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    findings.extend(
+        view.listed()
+            .filter_map(|(entry, member)| overwritten_entry(view, entry, member)),
+    );
     let mut names: BTreeMap<&str, Vec<MemberId>> = BTreeMap::new();
     let mut urls: BTreeMap<&str, Vec<MemberId>> = BTreeMap::new();
     for (listed, _) in view.listed() {
@@ -501,4 +505,28 @@ fn node_of<'a>(
 fn addresses(nodes: &[NodeObservation]) -> String {
     let describe = |node: &NodeObservation| format!("{}: {}", node.name, node.addresses.join(", "));
     Vec::from_iter(nodes.iter().map(describe)).join("; ")
+}
+
+/// A copy of the member has published its own name, which the observation has corrected.
+fn overwritten_entry(
+    view: &ClusterView<'_>,
+    entry: &ListedMember,
+    member: &MemberView<'_>,
+) -> Option<Finding> {
+    let mut reported = member
+        .observed
+        .member_list
+        .value()
+        .filter(|_| member.health.is_healthy())?
+        .iter();
+    let name = &reported
+        .find(|it| it.id == entry.id && it.is_started() && it.name != entry.name)?
+        .name;
+    view.members.iter().find(|other| other.label() == name)?;
+    let finding = DUPLICATE_NAME.finding(member.subject(), format!("{name} ran on a copy of its data, and overwrote its name and client URLs"))
+  .with_evidence("member list", format!("member {} is named {name}", entry.id))
+  .needing(Need::Maintenance)
+  .with_remedy("Restart it once the other members are healthy, so that it publishes its own name again.")
+  .with_effects(view.effects(planner::Effect::Start, [member]));
+    Some(finding.with_commands(view.restart_command(member)))
 }

@@ -126,7 +126,7 @@ pub(crate) const COPIED: Rule = Rule {
     title: "the data directory belongs to another member",
     severity: Severity::Degraded,
     rank: rank::ROOT,
-    condition: "a member is down, and its write-ahead log has the id of another, healthy member",
+    condition: "a member's write-ahead log has the id of another, healthy member",
     authority: "kubectl-etcd",
     meaning: "etcd takes its id from its data, so two processes would act as one member.",
     need: Need::DataChoice,
@@ -269,6 +269,19 @@ fn displaced_data(
 }
 
 fn data_of_other_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    if let Some(owner) = view.copied_peer(member) {
+        let finding = COPIED
+            .finding(
+                member.subject(),
+                format!("it acts as a second {} when it runs", owner.label()),
+            )
+            .with_evidence("node", format!("its data has the id {}", owner.id()))
+            .with_remedy(format!(
+                "Replace it, because its directory is a copy of that of {}. Do not start it.",
+                owner.label()
+            ));
+        return Some(view.advise_replacement(finding, member));
+    }
     let storage = member.storage()?;
     let owner = view.member(storage.identity?.member)?;
     // The data is a copy only if its owner is healthy elsewhere. An unhealthy owner may have moved here.
