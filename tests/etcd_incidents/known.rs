@@ -127,7 +127,9 @@ fn a_member_that_ran_alone_and_is_corrupt() {
 #[test]
 fn a_frozen_and_a_forced_member() {
     let mut site = Site::after("frozen", &[Write, Freeze(2), Kill(1), Force(1)]);
-    assert!(site.repair_and_check(|_| 0).len() <= 2);
+    // The operator confirms the forced start, and then the return of each member that it removed.
+    let followed = site.repair_and_check(|_| 0);
+    assert!(followed.len() == 3 && followed.iter().any(|line| line.contains("node n3")));
 }
 
 #[test]
@@ -166,17 +168,18 @@ fn a_stopped_copy_of_a_peer_and_a_corrupt_member() {
 
 #[test]
 fn a_running_copy_of_a_peer() {
-    let site = assert_automatic(
+    let mut site = Site::after(
         "twin",
-        &[
-            Write,
-            Kill(1),
-            Write,
-            CopyPeer(2, 1, Files::All),
-            Start(1),
-            Write,
-            Write,
-        ],
+        &[Write, Kill(1), Write, CopyPeer(2, 1, Files::All), Start(1)],
+    );
+    lab::eventually("the copy's start", || {
+        site.lab.shell(1, "journalctl _PID=$(systemctl show --value -p MainPID etcd) | grep 'established TCP'").map_err(|error| error.to_string())
+    });
+    // The two processes compete for the leader's connection. If the copy wins, its stop is the operator's decision.
+    assert!(
+        site.repair_and_check(|_| 0)
+            .iter()
+            .all(|line| line.contains("systemctl stop"))
     );
     let list = site.etcdctl(&["member", "list"]);
     ["n1,", "n2,", "n3,"]

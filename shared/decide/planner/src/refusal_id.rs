@@ -89,7 +89,7 @@ refusals! {
         "Its name, its peer URL or the ids in its write-ahead log belong to another member or cluster.";
     MoreDataThanHere "more-data-than-here" override "--even-if-more-data":
         "the member may hold data that the cluster does not have",
-        "The member is not part of the running cluster, and it may have accepted writes that no other member has.";
+        "Its database or its log has writes that the cluster lacks. Or that could not be ruled out, and there is a sign of a restore, a forced start or an older copy.";
     WouldFail "would-fail" override "--even-if-would-fail":
         "the member fails for a reason that new data does not fix",
         "The new member gets the same node, address and settings. A changed address, a port in use, missing permissions, a read-only disk, a rejected flag or a missing file would stop it too, after the old member was removed.";
@@ -251,7 +251,7 @@ refusals! {
         "etcd never accepts the id of a removed member again. Resume the run instead.";
     HasQuorum "has-quorum":
         "a recovery was requested although the cluster has a quorum",
-        "A recovery stops every member. A replacement repairs the cluster while it keeps running.";
+        "A recovery stops every member. A replacement repairs the cluster while it keeps running. To put a backup in place of the current data, add --overwrite.";
     MembersIntact "members-intact":
         "enough members for a quorum have intact data",
         "Starting or reconnecting them restores the quorum without a recovery.";

@@ -297,6 +297,28 @@ fn data_of_other_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Opti
     let finding = COPIED
         .finding(member.subject(), cause)
         .with_evidence("node", evidence);
+    let processes = owner
+        .observed
+        .process
+        .as_ref()
+        .zip(member.observed.process.as_ref());
+    let answers_for_owner = member
+        .target()
+        .client_urls
+        .iter()
+        .any(|url| url == owner.endpoint())
+        && processes.is_some_and(|(a, b)| a.seen_on != b.seen_on);
+    let finding = match processes
+        .and_then(|(_, own)| view.commands().stop_command(own))
+        .filter(|_| answers_for_owner)
+    {
+        Some(stop) => {
+            let name = owner.target().name;
+            finding.with_remedy(format!("Stop it, because it runs on a copy of the data of {name} and has taken that member's place. The cluster may have no quorum until {name} runs again."))
+   .with_effects(view.effects(planner::Effect::Stop, [member])).with_command(stop.into())
+        }
+        None => finding,
+    };
     Some(finding.with_command(view.commands().health_command()))
 }
 
