@@ -99,7 +99,7 @@ impl Site {
                     self.user.file("backup.db").to_str().unwrap(),
                 ]);
                 for node in NODES {
-                    self.shell(node, "mkdir ../old; cp -a member ../old");
+                    self.shell(node, "rm -rf ../old; mkdir ../old; cp -a member ../old");
                 }
             }
             Event::Crash => {

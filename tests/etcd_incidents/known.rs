@@ -175,12 +175,7 @@ fn a_running_copy_of_a_peer() {
     lab::eventually("the copy's start", || {
         site.lab.shell(1, "journalctl _PID=$(systemctl show --value -p MainPID etcd) | grep 'established TCP'").map_err(|error| error.to_string())
     });
-    // The two processes compete for the leader's connection. If the copy wins, its stop is the operator's decision.
-    assert!(
-        site.repair_and_check(|_| 0)
-            .iter()
-            .all(|line| line.contains("systemctl stop"))
-    );
+    assert_eq!(site.repair_and_check(|_| 0), [""; 0]);
     let list = site.etcdctl(&["member", "list"]);
     ["n1,", "n2,", "n3,"]
         .iter()
@@ -249,4 +244,61 @@ fn a_backup_is_restored_over_a_working_cluster() {
         3,
         &["Only in B: 9 objects"],
     );
+}
+
+#[test]
+fn the_snapshot_is_compared_if_no_other_node_is_reached() {
+    let mut site = Site::after(
+        "on-node",
+        &[
+            Write,
+            Backup,
+            Crash,
+            Restore(0),
+            Restore(1),
+            Restore(2),
+            Start(0),
+            Start(1),
+            Start(2),
+            Write,
+        ],
+    );
+    let plugin = site
+        .lab
+        .install(
+            2,
+            &lab::health_binary().with_file_name("kubectl-etcd_replace"),
+        )
+        .unwrap();
+    let repair = |site: &Site| {
+        site.shell(
+            2,
+            &format!("HOME=/var/lib/lab {plugin} node n3 --yes 2>&1 || echo exit $?"),
+        )
+    };
+    // The restore of all members is their common history.
+    for event in [Kill(2), DestroyMeta(2), Write, Write, Compact] {
+        site.apply(event);
+    }
+    assert_contains(&repair(&site), "comparison: it is unknown");
+    for event in [
+        Backup,
+        Write,
+        Crash,
+        GoBack(0, Files::All),
+        GoBack(1, Files::All),
+        Lose(2, Files::Log),
+        Start(0),
+        Start(1),
+        Write,
+        Write,
+        Write,
+        Write,
+        Write,
+    ] {
+        site.apply(event);
+    }
+    let text = repair(&site);
+    assert_contains(&text, "Lost, because only n3");
+    assert_contains(&text, "exit 3");
 }

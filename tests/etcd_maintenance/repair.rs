@@ -347,3 +347,15 @@ fn an_rke2_server_is_removed_instead_of_replaced_during_the_alarm() {
     user.expect(&user.replace("repair --yes"), 0, &["defragmented"]);
     user.expect(&user.replace("node n3 --ssh n3 --yes"), 0, &["replaced"]);
 }
+
+#[test]
+fn a_second_member_of_five_fails_during_a_replacement() {
+    let site = Site::new("second", 5, &[]);
+    for fault in [Fault::Stopped, Fault::Corrupt] {
+        site.inject(4, Fault::Corrupt);
+        site.kill_after("set-aside", "repair --yes");
+        site.inject(3, fault);
+        assert_eq!(site.repair().0, 0);
+        site.assert_whole(&[0, 1, 2, 3, 4]);
+    }
+}

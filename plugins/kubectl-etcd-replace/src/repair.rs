@@ -474,7 +474,7 @@ fn step_after(refusals: &[Refusal], refused: Command) -> (StepKind, Remedy) {
     if let [refusal] = refusals
         && matches!(
             refusal.id,
-            RefusalId::MembersIntact | RefusalId::StartUnsafe
+            RefusalId::MembersIntact | RefusalId::StartUnsafe | RefusalId::ChangeWouldBeRefused
         )
     {
         let remedy = refusal.to_remedy();

@@ -13,6 +13,7 @@ use std::fmt;
 
 use base::human::pluralize;
 use etcd_files::contents::{Beginning, Condition, Facts, Overlap, RecordOverlap};
+use etcd_files::{BOOTSTRAP_TERM, MemberChange};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -202,6 +203,37 @@ fn find_gap(member: &Facts, overlap: &Overlap, sign: Option<Sign>) -> Option<&'s
     })
 }
 
+/// The index of an entry that shows the member in one cluster with the kept data's members, or 0. A restore or a
+/// forced start before it is part of their common history.
+fn joined_at(member: &Facts, kept: &Facts) -> u64 {
+    let own = member.log_identity.map(|own| own.member_id);
+    let is_join = |change: &&MemberChange| {
+        change.position.term > BOOTSTRAP_TERM && !change.peer_urls.is_empty()
+    };
+    let join = if kept.log == Condition::Absent {
+        // The caller checks that these peers are still listed. Founders cannot commit an entry without a second one.
+        let mut peers = member
+            .member_changes
+            .iter()
+            .filter(|change| Some(change.member_id) != own);
+        let founders = member
+            .member_changes
+            .iter()
+            .filter(|change| change.position.term == BOOTSTRAP_TERM)
+            .count();
+        peers.rfind(|change| {
+            is_join(change)
+                || change.position.term == BOOTSTRAP_TERM && member.commit_index > founders as u64
+        })
+    } else {
+        kept.member_changes
+            .iter()
+            .filter(is_join)
+            .find(|change| Some(change.member_id) == own)
+    };
+    join.map_or(0, |change| change.position.index)
+}
+
 fn find_sign(
     member: &Facts,
     overlap: &Overlap,
@@ -211,20 +243,12 @@ fn find_sign(
     let (kept, log) = (&overlap.kept, overlap.log);
     let ids = member.log_identity.zip(kept.log_identity);
     let beginnings = [member.beginning, kept.beginning];
-    // An event that precedes an entry of both logs, or the member's own arrival, is part of their common history.
-    let arrival = kept.member_changes.iter().find(|change| {
-        change.position.term > etcd_files::BOOTSTRAP_TERM
-            && !change.peer_urls.is_empty()
-            && Some(change.member_id) == member.log_identity.map(|own| own.member_id)
-    });
-    let common = log
-        .last_shared
-        .max(arrival.map_or(0, |change| change.position.index));
+    let common = log.last_shared.max(joined_at(member, kept));
     let is_restored = beginnings.contains(&Beginning::Restored)
         && (common == 0 || beginnings.contains(&Beginning::Empty));
     let is_raised = member.stored_records > 0
         && member.revision.abs_diff(kept.revision) > model::REVISION_BUMP.unsigned_abs() / 2
-        && common == 0;
+        && log.last_shared == 0;
     let is_ahead = log.has_conflict
         || log.has_later_commit
         || overlap.log_contradicts_database

@@ -19,7 +19,18 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// restored, and the repair of its address or certificate would reconnect it to its peers.
 pub(super) async fn read_unresponsive(observation: &mut Observation, nodes: &DiscoveredNodes) {
     let mut reads = Vec::new();
-    for member in observation.members.iter_mut().filter(|it| !it.answered()) {
+    let has_other_id = |it: &MemberObservation| {
+        it.header()
+            .zip(it.listed.as_ref())
+            .is_some_and(|(header, entry)| {
+                header.member_id != entry.id && Some(header.cluster_id) == observation.cluster_id
+            })
+    };
+    for member in observation
+        .members
+        .iter_mut()
+        .filter(|it| !it.answered() || has_other_id(it))
+    {
         if let Some(process) = &mut member.process
             && process.state == ProcessState::Running
             // If its database was moved or deleted, the directory does not show what the process serves.

@@ -260,7 +260,15 @@ impl TargetState {
         // A restore of the other members lists this one as never started, under the id that its old files have.
         let has_old_data = match &self.unfinished_run {
             Some(run) => run.old_id == Some(entry.id),
-            None => self.data_matches_entry() && self.node.runtime != RuntimeState::Running,
+            None => {
+                let is_unfit = self
+                    .old_data
+                    .comparison
+                    .as_ref()
+                    .is_some_and(|it| it.judgement.start_hazard.is_some());
+                self.data_matches_entry()
+                    && (self.node.runtime != RuntimeState::Running || is_unfit)
+            }
         };
         if (!entry.is_started() && !has_old_data)
             || (self.entry_is_successor() && self.can_keep_id(entry))

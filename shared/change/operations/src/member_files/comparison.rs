@@ -203,7 +203,11 @@ impl Subject<'_> {
         if let Some(result) = result {
             return result;
         }
-        let revision = self.view.revision();
+        // Without a quorum, the members that respond may be the ones that are behind.
+        let revision = self
+            .view
+            .revision()
+            .filter(|_| self.view.may_start_members());
         circumstances.kept_may_lag =
             follows || revision.is_none_or(|revision| outline.facts.revision <= revision);
         if let Some(path) = self.context.run().snapshot.filter(|path| path.is_file()) {

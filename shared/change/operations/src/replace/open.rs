@@ -69,6 +69,9 @@ impl Repair {
             .begin_anew_if_finished_elsewhere(environment, name)
             .await?;
         replacement.state.compare_data(&replacement.context).await;
+        if replacement.state.unfinished_run.is_none() {
+            replacement.context.run_mut().old_id = replacement.state.id_to_remove();
+        }
         Ok(Self::Replace(Box::new(replacement)))
     }
 }

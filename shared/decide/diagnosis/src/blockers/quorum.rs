@@ -394,6 +394,25 @@ fn add_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
         "etcd {version} adds a member only while {needed} voting members are connected; not \
          healthy: {names}"
     );
+    // Neither can be replaced while the other is down, and this run has already begun.
+    if candidate.is_resumed
+        && healthy >= candidate.view.quorum.quorum
+        && unhealthy().all(|m| m.has_lost_its_data() && candidate.is_removable(m))
+    {
+        let operation = planner::Operation::Replace {
+            member: candidate.target.name.clone(),
+            also_remove: unhealthy().map(|m| m.cli_name()).collect(),
+        };
+        let remedy = format!(
+            "Continue with this command, which also removes {names}. Replace {names} afterwards."
+        );
+        return Some(
+            Refusal::new(id, sentence, remedy).with_commands([planner::Command::run(
+                operation,
+                &candidate.view.observation.access.flags,
+            )]),
+        );
+    }
     let mut remedy = Remedy::new(
         Need::Attention,
         [],

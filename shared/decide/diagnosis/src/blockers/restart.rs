@@ -75,7 +75,9 @@ impl ClusterView<'_> {
         let takes_part = self.responding_members().any(|peer| {
             peer.leader() == Some(member.id()) || peer.observed.reports_connection_to(member.id())
         });
-        let (id, why) = if member.health.is_healthy() {
+        let (id, why) = if self.duplicated_peer(member).is_some() {
+            return None;
+        } else if member.health.is_healthy() {
             (TargetHealthy, "it is healthy")
         } else if member.answers_as_listed {
             (TargetHealthy, "it responds as a member of this cluster")

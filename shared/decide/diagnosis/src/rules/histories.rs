@@ -102,9 +102,10 @@ impl ClusterView<'_> {
         let mut ordered = histories.clone();
         ordered.sort_by_key(|history| {
             (
-                !histories
+                histories
                     .iter()
-                    .all(|other| history.has_all_writes_of(other)),
+                    .filter(|other| !history.has_all_writes_of(other))
+                    .count(),
                 history.names(),
             )
         });

@@ -58,6 +58,18 @@ const CAUSES_AND_SYMPTOMS: &[(&str, &str)] = &[
         membership::EVEN_VOTERS.id,
     ),
     (leftovers::FORCE_NEW.id, MEMBER_REMOVED),
+    (
+        super::family::process::COPIED.id,
+        membership::DUPLICATE_NAME.id,
+    ),
+    (
+        super::family::process::COPIED.id,
+        membership::DUPLICATE_URL.id,
+    ),
+    (
+        super::family::process::COPIED.id,
+        membership::LISTS_DIFFER.id,
+    ),
     (disk::SLOW.id, disk::COMMIT_SLOW.id),
     (disk::SLOW.id, load::SLOW_APPLIES.id),
     (disk::SLOW.id, load::HEARTBEATS_MISSED.id),

@@ -139,14 +139,41 @@ impl<'a> ClusterView<'a> {
         (Some(cluster_id([voter.id()])) == self.observation.cluster_id).then_some(voter)
     }
 
-    /// The healthy member on another machine whose id is in this member's files, or in its responses.
+    /// The healthy member on another machine whose id is in this member's files.
     pub fn copied_peer(&self, member: &MemberView<'_>) -> Option<&MemberView<'a>> {
-        let stored = member
-            .storage()
-            .and_then(|storage| Some(storage.identity?.member));
-        let id = stored.or(member.observed.header().map(|header| header.member_id))?;
+        let id = member.storage()?.identity?.member;
         self.member(id)
             .filter(|owner| owner.works_apart_from(member))
+    }
+
+    /// The member with whose id this one runs, while that member's own process runs too. The two take each other's
+    /// connections, so neither one's health says anything.
+    pub(crate) fn duplicated_peer(&self, member: &MemberView<'_>) -> Option<&MemberView<'a>> {
+        let (entry, owner) = (
+            member.listed()?,
+            self.member(member.storage()?.identity?.member)?,
+        );
+        let (own, other) = (
+            member.observed.process.as_ref()?,
+            owner.observed.process.as_ref()?,
+        );
+        let are_active = [own, other].iter().all(|it| {
+            matches!(
+                it.state,
+                model::ProcessState::Running | model::ProcessState::Restarting
+            )
+        });
+        let has_its_files = owner.storage().is_none_or(|files| {
+            files.identity.is_some_and(|it| it.member == owner.id())
+                && files.raft.as_ref().is_some_and(|it| it.is_database_read)
+        });
+        // After a swap of addresses, the names would not match.
+        (owner.id() != entry.id
+            && member.target().name == entry.name
+            && own.seen_on != other.seen_on
+            && are_active
+            && has_its_files)
+            .then_some(owner)
     }
 
     /// The highest revision among this cluster's members.

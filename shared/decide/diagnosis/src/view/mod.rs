@@ -250,15 +250,6 @@ impl<'a> MemberView<'a> {
             && (health::lists_only_itself(self.observed) || cause().is_some_and(damages_data))
     }
 
-    /// Whether its log blames the database, a raft snapshot or the WAL.
-    pub fn has_logged_damaged_files(&self) -> bool {
-        let cause = self.log().and_then(|log| log.diagnosis.cause.as_ref());
-        let signature = cause
-            .filter(|it| damages_data(it))
-            .and_then(log_reading::signature);
-        signature.is_some_and(etcd_logs::Signature::is_about_files)
-    }
-
     pub fn label(&self) -> &'a str {
         &self.observed.label
     }

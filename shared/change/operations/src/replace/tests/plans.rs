@@ -212,6 +212,8 @@ fn with_an_aside_dir_the_step_is_done_once_the_data_is_moved() {
         member: id(9),
         cluster: CLUSTER,
     });
+    assert!(needs_set_aside(&state), "no run of ours wrote this data");
+    state.unfinished_run = Some(crate::member::state::UnfinishedRun::default());
     assert!(!needs_set_aside(&state));
 }
 

@@ -297,6 +297,7 @@ fn space_that_the_aside_dir_frees_counts_as_available() {
         listed.name = String::new();
     }
     full.observation.members[1] = unstarted;
+    full.unfinished_run = Some(crate::member::state::UnfinishedRun::default());
     assert!(full.data_matches_entry());
     assert_eq!(
         refusal_ids(&full),

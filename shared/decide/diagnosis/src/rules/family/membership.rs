@@ -50,7 +50,7 @@ pub(crate) const UNSTARTED: Rule = Rule {
     remedy: "Start it with --initial-cluster-state=existing and the full list, or remove it.",
     reference: "https://etcd.io/docs/latest/op-guide/runtime-configuration/",
 };
-const DUPLICATE_NAME: Rule = Rule {
+pub(crate) const DUPLICATE_NAME: Rule = Rule {
     id: "duplicate-name",
     title: "two members have the same name",
     severity: Severity::Warning,
@@ -63,7 +63,7 @@ const DUPLICATE_NAME: Rule = Rule {
              --name.",
     reference: "https://github.com/etcd-io/etcd/issues/13757",
 };
-const DUPLICATE_URL: Rule = Rule {
+pub(crate) const DUPLICATE_URL: Rule = Rule {
     id: "duplicate-url",
     title: "two members have the same URL",
     severity: Severity::Degraded,
@@ -77,7 +77,7 @@ const DUPLICATE_URL: Rule = Rule {
              remove it if it is permanently gone.",
     reference: "https://github.com/etcd-io/etcd/issues/5244",
 };
-const LISTS_DIFFER: Rule = Rule {
+pub(crate) const LISTS_DIFFER: Rule = Rule {
     id: "member-lists-differ",
     title: "members report different member lists",
     severity: Severity::Degraded,

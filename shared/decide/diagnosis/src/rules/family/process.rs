@@ -269,6 +269,15 @@ fn displaced_data(
 }
 
 fn data_of_other_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    if let Some((owner, stop)) = view.duplicated_peer(member).zip(view.stop_command(member)) {
+        let name = owner.target().name;
+        let finding = COPIED.finding(member.subject(), format!("it runs as a second {name}"))
+   .with_evidence("node", format!("its data has the id {}", owner.id()))
+   .needing(Need::Settings)
+   .with_remedy(format!("Stop it, because it runs on a copy of the directory of {name}. Replace it once {name} is healthy."))
+   .with_effects(view.effects(planner::Effect::Stop, [member]));
+        return Some(finding.with_commands([stop, view.replace_command(member, &[])]));
+    }
     if let Some(owner) = view.copied_peer(member) {
         let finding = COPIED
             .finding(
@@ -297,28 +306,7 @@ fn data_of_other_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Opti
     let finding = COPIED
         .finding(member.subject(), cause)
         .with_evidence("node", evidence);
-    let processes = owner
-        .observed
-        .process
-        .as_ref()
-        .zip(member.observed.process.as_ref());
-    let answers_for_owner = member
-        .target()
-        .client_urls
-        .iter()
-        .any(|url| url == owner.endpoint())
-        && processes.is_some_and(|(a, b)| a.seen_on != b.seen_on);
-    let finding = match processes
-        .and_then(|(_, own)| view.commands().stop_command(own))
-        .filter(|_| answers_for_owner)
-    {
-        Some(stop) => {
-            let name = owner.target().name;
-            finding.with_remedy(format!("Stop it, because it runs on a copy of the data of {name} and has taken that member's place. The cluster may have no quorum until {name} runs again."))
-   .with_effects(view.effects(planner::Effect::Stop, [member])).with_command(stop.into())
-        }
-        None => finding,
-    };
+
     Some(finding.with_command(view.commands().health_command()))
 }
 

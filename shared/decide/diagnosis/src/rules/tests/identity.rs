@@ -287,15 +287,22 @@ fn a_member_that_the_majority_may_have_left_behind_is_neither_started_nor_replac
     member.linearizable_read = answered(model::ReadProbe { header: far.header });
     member.status = answered(far);
 
-    for (observation, command) in [
-        (never_joined, "recover --dry-run"),
-        (ahead, "recover --source etcd-n3"),
+    for (observation, expected) in [
+        (never_joined, &["recover --dry-run"][..]),
+        (
+            ahead,
+            &["recover --source etcd-n1", "recover --source etcd-n3"],
+        ),
     ] {
         let found = findings(observation);
         assert_eq!(found[0].id, "majority-started-over");
-        let commands: Vec<_> = found.iter().flat_map(|f| &f.remedy.commands).collect();
+        let commands: Vec<_> = found.iter().flat_map(|f| f.remedy.all_commands()).collect();
         assert!(
-            matches!(commands[..], [only] if only.contains(command)),
+            commands.len() == expected.len()
+                && commands
+                    .iter()
+                    .zip(expected)
+                    .all(|(line, part)| line.contains(part)),
             "{commands:?}"
         );
     }

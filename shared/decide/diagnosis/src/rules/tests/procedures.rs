@@ -283,7 +283,7 @@ fn the_reasons_for_which_the_kubelet_stops_etcd_are_told_apart() {
 }
 
 #[test]
-fn separately_restored_members_are_recovered_from_the_newest() {
+fn separately_restored_members_are_not_ordered_by_revision() {
     let mut observation = cluster_over_ssh(3, None);
     for index in 1..=3 {
         let member: &mut MemberObservation = member_mut(&mut observation, index);
@@ -295,8 +295,9 @@ fn separately_restored_members_are_recovered_from_the_newest() {
     }
     let assessment = assess(observation.clone());
     assert_eq!(finding_ids(&assessment), ["restored-separately"]);
-    let recovery = "kubectl etcd-replace recover --source etcd-n2 --ssh n1";
-    assert_eq!(assessment.findings[0].remedy.commands, [recovery]);
+    let recoveries = [1, 2, 3]
+        .map(|number| format!("kubectl etcd-replace recover --source etcd-n{number} --ssh n1"));
+    assert!(assessment.findings[0].remedy.all_commands().eq(&recoveries));
 
     fail_all_probes(member_mut(&mut observation, 3), ProbeErrorKind::DialTimeout);
     let dry_run = "kubectl etcd-replace recover --dry-run --ssh n1";
