@@ -302,3 +302,32 @@ fn the_snapshot_is_compared_if_no_other_node_is_reached() {
     assert_contains(&text, "Lost, because only n3");
     assert_contains(&text, "exit 3");
 }
+
+#[test]
+fn a_choice_shows_that_a_recovery_cannot_use_the_log() {
+    let mut site = old_majority("peer-db", &[], &[]);
+    for event in [ListAlarms, Write, CopyPeer(0, 2, Files::Database)] {
+        site.apply(event);
+    }
+    let text = site.user.expect_replace("node n3 --yes", 3, &[]);
+    assert_contains(
+        text.split_once("or choice B").unwrap().1,
+        "Lost, because only n3",
+    );
+}
+
+#[test]
+fn a_survivor_becomes_corrupt_beside_the_new_learner() {
+    assert_automatic(
+        "learner",
+        &[
+            Write,
+            Kill(2),
+            DestroyMeta(2),
+            PauseRepair("recreate"),
+            Kill(1),
+            DestroyMeta(1),
+            KillRepair,
+        ],
+    );
+}

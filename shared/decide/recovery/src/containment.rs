@@ -108,12 +108,19 @@ pub fn judge(member: &Facts, overlap: &Overlap, circumstances: Circumstances) ->
     let are_logs_related = log.last_shared > 0;
     let logs_agree = are_logs_related && !log.has_conflict && !log.has_later_commit;
     let log_covers_database = logs_agree && !member.is_database_ahead_of_log();
-    let sign = find_sign(member, &overlap, log_covers_database, circumstances);
+    let mut sign = find_sign(member, &overlap, log_covers_database, circumstances);
 
     // Damage changes a value in place. So does a second history, but that also leaves other traces.
     let is_damage = (log_covers_database || stored.has_newest)
         && (stored.altered == 1 || member.database == Condition::Damaged);
-    let own_records = stored.own + stored.later + if is_damage { 0 } else { stored.altered };
+    if stored.altered > 0 && !is_damage {
+        sign.get_or_insert(Sign::OlderCopy);
+    }
+    let has_own_users = !log_covers_database
+        && overlap.kept.auth.is_some()
+        && member.auth != overlap.kept.auth
+        && member.auth_revision > overlap.kept.auth_revision;
+    let own_records = stored.own + stored.later + usize::from(has_own_users);
     let own_entries = if are_logs_related {
         log.conflicting_writes + log.later_writes
     } else {
@@ -170,15 +177,16 @@ fn find_gap(member: &Facts, overlap: &Overlap, sign: Option<Sign>) -> Option<&'s
     let has_same_auth = member.auth.is_none() || member.auth == kept.auth;
     let is_empty = member.stored_records == 0 && member.revision <= model::EMPTY_REVISION;
     // After a restore or a forced start, a key that the kept data lacks has not necessarily been deleted.
-    let are_records_shared = stored.has_newest
-        && !overlap.may_hide_deletion
-        && (sign.is_none() || stored.absent == 0 && has_same_auth);
+    let are_records_shared =
+        stored.has_newest && !overlap.may_hide_deletion && (sign.is_none() || stored.absent == 0);
     let is_log_in_records = member.is_replay_exact
         && overlap.has_last_replayed
         && mismatches(*replayed) == 0
-        && (sign.is_none() || replayed.absent == 0 && member.auth == kept.auth);
-    let is_database_known =
-        is_vouched_for || member.database != Condition::Damaged && (is_empty || are_records_shared);
+        && (sign.is_none() || replayed.absent == 0);
+    let is_database_known = is_vouched_for
+        || member.database != Condition::Damaged
+            && (has_same_auth || member.auth_revision <= 1)
+            && (is_empty || are_records_shared);
     let is_log_known = member.last_write_index == 0
         || is_log_shared
         || is_log_in_records && (log.last_shared == 0 || log.uncommitted_writes == 0);
@@ -196,6 +204,8 @@ fn find_gap(member: &Facts, overlap: &Overlap, sign: Option<Sign>) -> Option<&'s
         "its log ends with writes that it did not know to be committed"
     } else if member.database == Condition::Damaged {
         "part of its database cannot be read"
+    } else if !has_same_auth && member.auth_revision > 1 {
+        "its users or roles differ"
     } else if mismatches(*replayed) > 0 {
         "its log has requests that were not found in the kept data"
     } else {

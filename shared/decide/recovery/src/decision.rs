@@ -380,8 +380,8 @@ impl Evidence {
     /// Whether `member` may be a voter. Any member may be one unless `is_membership_settled` is set.
     pub(super) fn may_vote(&self, member: &Candidate) -> bool {
         // A replacement removes one member, so each earlier quorum also includes one that remains.
-        let is_replaced = member.is_being_replaced && member.role == Role::Removed;
-        member.role == Role::Voter || !self.is_membership_settled && !is_replaced
+
+        member.role == Role::Voter || !self.is_membership_settled && !member.is_being_replaced
     }
 
     pub fn quorum(&self) -> usize {

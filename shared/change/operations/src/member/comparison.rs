@@ -7,6 +7,7 @@ use diagnosis::view::ClusterView;
 use diff_report::Difference;
 use engine::journal::Event;
 use engine::{Context, Options, StepId};
+use etcd_files::contents::Condition;
 use member_manager::view::RuntimeState;
 use planner::RefusalId;
 use recovery::containment::Containment;
@@ -14,6 +15,7 @@ use recovery::containment::Containment;
 use super::state::TargetState;
 use crate::member_files::comparison::{Basis, DataComparison, Subject};
 use crate::member_files::losses;
+use crate::recover::Recovery;
 
 /// What is known of the data that is to be set aside.
 #[derive(Clone, Debug, Default)]
@@ -21,6 +23,8 @@ pub(crate) struct OldData {
     /// `None` if there is no such data, or its node was not reached.
     pub comparison: Option<DataComparison>,
     pub difference: Option<Difference>,
+    /// What a recovery from this data would give up.
+    pub recovery_differences: Vec<Difference>,
     /// Whether the comparison was made while this run kept etcd from opening the files.
     is_final: bool,
 }
@@ -28,6 +32,15 @@ pub(crate) struct OldData {
 impl OldData {
     pub fn containment(&self) -> Option<&Containment> {
         Some(&self.comparison.as_ref()?.judgement.containment)
+    }
+
+    /// Whether a recovery from this data would have to rebuild its database.
+    pub fn needs_salvage(&self) -> bool {
+        let facts = self.comparison.as_ref().and_then(|it| it.facts.as_ref());
+        facts.is_some_and(|facts| {
+            facts.database == Condition::Damaged
+                && !(facts.is_replay_exact && facts.log == Condition::Whole)
+        })
     }
 
     /// A sentence for the plan, if the data could not be compared and no refusal says so.
@@ -90,7 +103,34 @@ impl TargetState {
             &self.old_data.comparison,
             &self.old_data.difference,
         ) {
-            self.old_data.difference = Box::pin(subject.difference(comparison)).await;
+            let difference = Box::pin(subject.difference(comparison)).await;
+            let is_recovered_whole = comparison.facts.as_ref().is_some_and(|facts| {
+                facts.limits().is_empty()
+                    && facts.database == Condition::Whole
+                    && facts.is_database_from_log
+                    && !facts.is_database_ahead_of_log()
+            });
+            self.old_data.recovery_differences =
+                if is_recovered_whole || self.old_data.needs_salvage() {
+                    difference
+                        .iter()
+                        .cloned()
+                        .map(Difference::reversed)
+                        .collect()
+                } else if matches!(comparison.basis, Basis::Voter(..))
+                    && !context.options.overrides(RefusalId::MoreDataThanHere)
+                {
+                    Box::pin(Recovery::preview(
+                        context,
+                        self.observation.clone(),
+                        &self.target.name,
+                    ))
+                    .await
+                    .unwrap_or_default()
+                } else {
+                    Vec::new()
+                };
+            self.old_data.difference = difference;
         }
     }
 

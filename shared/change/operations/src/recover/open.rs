@@ -66,14 +66,16 @@ impl Recovery {
         Ok(recovery)
     }
 
-    /// Reads every member's files for another operation, which wants to start members without a quorum.
-    pub(crate) async fn compare_files(
+    /// Reads every member's files for another operation.
+    async fn survey_within(
         outer: &Context,
         observation: Observation,
-    ) -> Result<Comparison, Failure> {
+        choices: Choices,
+    ) -> Result<Self, Failure> {
         let run = Run::new(Kind::Recover, "comparison");
         let record = Record {
             stamp: run.stamp.clone(),
+            choices,
             ..Record::default()
         };
         let mut context = Context::new(
@@ -85,6 +87,34 @@ impl Recovery {
         context.cluster = Rc::clone(&outer.cluster);
         let mut recovery = Self::new(context, record, observation)?;
         recovery.read_members().await?;
+        Ok(recovery)
+    }
+
+    /// What a recovery from the member `source` would give up. It may use only one of that member's files.
+    pub(crate) async fn preview(
+        outer: &Context,
+        observation: Observation,
+        source: &str,
+    ) -> Option<Vec<diff_report::Difference>> {
+        let choices = Choices {
+            source: Some(source.to_owned()),
+            overwrite: true,
+            ..Choices::default()
+        };
+        Self::survey_within(outer, observation, choices)
+            .await
+            .ok()?
+            .compare_with_source()
+            .await
+            .ok()
+    }
+
+    /// Compares the members' files for an operation that wants to start members without a quorum.
+    pub(crate) async fn compare_files(
+        outer: &Context,
+        observation: Observation,
+    ) -> Result<Comparison, Failure> {
+        let recovery = Self::survey_within(outer, observation, Choices::default()).await?;
         recovery.check_locks()?;
         let evidence = recovery.evidence()?;
         let blocker = evidence.blocker(/* accepts_data_loss */ false);

@@ -212,7 +212,7 @@ impl Step<Recovery> for Stage {
         let effect = match self {
             Self::Reobserve => "Check what has changed since the interruption.".to_owned(),
             Self::Lock => "Lock every reachable node, and save its configuration.".to_owned(),
-            Self::Stop if recovery.record.choices.overwrite => "Save a snapshot if the cluster works. Then stop every reachable member and keep it from restarting.".to_owned(),
+            Self::Stop if diagnosis::view::has_quorum(&recovery.observation) => "Save a snapshot of the working cluster. Then stop every reachable member and keep it from restarting.".to_owned(),
 Self::Stop => "Stop every reachable member and keep it from restarting.".to_owned(),
             Self::Choose => "Read the files again, and check the source.".to_owned(),
             Self::Replay if recovery.salvage.is_some() => {

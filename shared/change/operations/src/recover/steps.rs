@@ -95,7 +95,7 @@ impl Recovery {
         let view = ClusterView::new(&self.observation);
         if let Some(voter) = view
             .voters()
-            .find(|voter| self.record.choices.overwrite && voter.health.is_healthy())
+            .find(|voter| voter.health.is_healthy() && !view.has_wrong_data(voter.id()))
         {
             let (client, path) = (
                 self.context.cluster.client(voter.endpoint()).await?,

@@ -146,12 +146,20 @@ fn walk(
     let mut walker = Walker::new(&context, Mode::Verify);
     let mut small = BTreeMap::new();
     for bucket in root.buckets.iter().filter(|bucket| bucket.name != "key") {
+        if bucket.name == "lease" {
+            bucket.walk(&mut walker, &mut LeaseIds(&mut sink.records));
+            continue;
+        }
         let mut sink = SmallBucketSink::new(&bucket.name);
         let tally = bucket.walk(&mut walker, &mut sink);
         small.insert(bucket.name.as_str(), (sink.records, tally.crc));
     }
     let (identity, compaction) = read_identity(|name| Some(&small.get(name)?.0), 0);
     if !walker.faults.is_damaged() && !root.faults.is_damaged() {
+        let revision = small
+            .get("auth")
+            .and_then(|(auth, _)| auth.get(&b"authRevision"[..])?.first_chunk());
+        facts.auth_revision = revision.copied().map_or(0, u64::from_be_bytes);
         let [users, roles] =
             ["authUsers", "authRoles"].map(|name| small.get(name).map_or(0, |(_, crc)| *crc));
         facts.auth = Some(digest(
@@ -265,5 +273,16 @@ impl Sink for Collector {
         if let Some((revision, bytes)) = self.large_record.take() {
             self.add(revision, KeyValue::parse(&bytes, bytes.len() as u64));
         }
+    }
+}
+
+struct LeaseIds<'r>(&'r mut Records);
+
+impl Sink for LeaseIds<'_> {
+    fn record(&mut self, key: &[u8], _head: &[u8], _value_bytes: u64) -> Option<FaultKind> {
+        self.0
+            .leases
+            .insert(i64::from_be_bytes(key.try_into().ok()?));
+        None
     }
 }

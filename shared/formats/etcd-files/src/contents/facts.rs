@@ -38,6 +38,8 @@ pub struct Facts {
     pub stored_records: usize,
     /// A digest of the users, the roles and whether authentication is enabled.
     pub auth: Option<u64>,
+    /// Rises with each change of the users or roles.
+    pub auth_revision: u64,
     pub last_index: u64,
     pub commit_index: u64,
     pub last_write_index: u64,

@@ -33,8 +33,10 @@ pub(super) enum Effect {
     /// An encoded [`Operation`], which takes a third of the memory of a decoded one.
     Write(Box<[u8]>),
     RevokeLease(i64),
-    /// An alarm or a change of authentication, either of which can make etcd reject later requests.
-    Restriction,
+    GrantLease(i64),
+    /// An alarm can make etcd reject later requests.
+    Alarm,
+    Auth,
 }
 
 #[derive(Debug)]
@@ -159,8 +161,14 @@ impl Log {
         if let Some(revocation) = request.revocation {
             return Effect::RevokeLease(revocation.lease);
         }
-        if request.auth.is_some() || request.alarm.is_some_and(|alarm| alarm.action != ALARM_GET) {
-            return Effect::Restriction;
+        if let Some(grant) = request.grant {
+            return Effect::GrantLease(grant.lease);
+        }
+        if request.auth.is_some() {
+            return Effect::Auth;
+        }
+        if request.alarm.is_some_and(|alarm| alarm.action != ALARM_GET) {
+            return Effect::Alarm;
         }
         let mut operation = Operation {
             put: request.put,

@@ -179,7 +179,7 @@ fn combine(numbers: [u64; 3]) -> u64 {
 
 fn printable(name: &[u8]) -> String {
     match str::from_utf8(name) {
-        Ok(text) if !text.contains(char::is_control) => text.to_owned(),
+        Ok(text) if !text.contains(|c: char| c.is_control() || c == '\\') => text.to_owned(),
         _ => name.escape_ascii().to_string(),
     }
 }

@@ -27,9 +27,9 @@ pub struct Outline {
     pub facts: Facts,
     /// `All` if nothing was left out.
     pub depth: Depth,
-    /// Each record says whether it is the last one of its key.
-    stored: Vec<(Record, bool)>,
-    replayed: Vec<(Record, bool)>,
+    /// Each record says whether it is the last one of its key, and whether the member's log has its value.
+    stored: Vec<(Record, bool, bool)>,
+    replayed: Vec<(Record, bool, bool)>,
     committed_revision: i64,
     entries: Vec<(u64, LogEntry)>,
 }
@@ -72,7 +72,7 @@ pub struct RecordOverlap {
     pub has_newest: bool,
     /// Another key at this revision, or an older version of this key.
     pub own: usize,
-    /// Another value of this key at this revision.
+    /// Another value of this key at this revision, and no request in the member's log explains it.
     pub altered: usize,
     /// This key and value, but at another revision.
     pub moved: usize,
@@ -92,7 +92,13 @@ impl Contents {
                     == Some(record.position())
             };
             select(&records.all, depth)
-                .map(|record| (*record, is_last(record)))
+                .map(|record| {
+                    (
+                        *record,
+                        is_last(record),
+                        self.log.first_put(record.content()).is_some(),
+                    )
+                })
                 .collect::<Vec<_>>()
         });
         let entries: Vec<_> = select(&self.log.entries, depth)
@@ -120,7 +126,7 @@ impl Contents {
     pub fn overlap(&self, member: &Outline) -> Overlap {
         let committed = member
             .replayed
-            .partition_point(|(record, _)| record.revision <= member.committed_revision);
+            .partition_point(|(record, ..)| record.revision <= member.committed_revision);
         Overlap {
             kept: self.facts.clone(),
             log: self.log_overlap(member),
@@ -129,7 +135,7 @@ impl Contents {
             has_last_replayed: member
                 .replayed
                 .last()
-                .is_none_or(|(record, _)| self.has(record)),
+                .is_none_or(|(record, ..)| self.has(record)),
             may_hide_deletion: self.may_hide_deletion(member),
             log_contradicts_database: self.log_contradicts_database(member),
         }
@@ -168,9 +174,9 @@ impl Contents {
         overlap
     }
 
-    fn record_overlap(&self, records: &[(Record, bool)]) -> RecordOverlap {
+    fn record_overlap(&self, records: &[(Record, bool, bool)]) -> RecordOverlap {
         let mut overlap = RecordOverlap {
-            has_newest: records.last().is_some_and(|(record, _)| self.has(record)),
+            has_newest: records.last().is_some_and(|(record, ..)| self.has(record)),
             ..RecordOverlap::default()
         };
         let contents = LazyCell::new(|| {
@@ -198,11 +204,12 @@ impl Contents {
             self.facts.compact_revision,
             self.facts.database == Condition::Whole,
         );
-        for (record, is_last) in records {
+        for (record, is_last, is_logged) in records {
             let count = match self.record_at(record) {
                 Some(kept) if kept.content() == record.content() => continue,
                 Some(kept)
-                    if kept.key == record.key
+                    if !is_logged
+                        && kept.key == record.key
                         && kept.value != DELETED
                         && record.value != DELETED =>
                 {
@@ -262,12 +269,16 @@ impl Contents {
             member
                 .stored
                 .last()
-                .map_or(1, |(record, _)| record.revision),
+                .map_or(1, |(record, ..)| record.revision),
         );
         if member.depth == Depth::Recent {
             return revision > newest;
         }
-        let mut keys: Vec<_> = member.stored.iter().map(|(record, _)| record.key).collect();
+        let mut keys: Vec<_> = member
+            .stored
+            .iter()
+            .map(|(record, ..)| record.key)
+            .collect();
         keys.sort_unstable();
         let mut older = self
             .stored
@@ -290,7 +301,7 @@ impl Contents {
         let mut puts = member
             .stored
             .iter()
-            .map(|(record, _)| record)
+            .map(|(record, ..)| record)
             .filter(|record| record.value != DELETED);
         let is_unlogged = |record: &Record| {
             self.record_at(record).is_none() && self.log.first_put(record.content()).is_none()

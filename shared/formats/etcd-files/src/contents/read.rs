@@ -108,8 +108,12 @@ impl Contents {
         let is_restricted = replay.is_restricted
             || !facts.identity.alarms.is_empty()
             || facts.identity.auth_is_enabled;
-        facts.is_replay_exact =
-            !replay.has_guessed && (!is_restricted || replay.records.all.is_empty());
+        facts
+            .auth
+            .take_if(|_| replay.has_auth_change && is_continued);
+        facts.is_replay_exact = !replay.has_guessed
+            && !replay.has_auth_change
+            && (!is_restricted || replay.records.all.is_empty());
         Ok(Self {
             facts,
             stored,

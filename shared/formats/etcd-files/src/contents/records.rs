@@ -68,6 +68,8 @@ pub(super) struct Records {
     /// Positions in `all`, ordered by key digest and then by revision.
     by_key: Vec<u32>,
     details: Vec<u8>,
+    /// The ids of the leases that exist.
+    pub leases: std::collections::BTreeSet<i64>,
 }
 
 impl Records {

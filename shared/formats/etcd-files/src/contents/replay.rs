@@ -20,6 +20,7 @@ pub(super) struct Replay {
     pub has_guessed: bool,
     /// Whether an alarm or authentication may have made etcd reject a request.
     pub is_restricted: bool,
+    pub has_auth_change: bool,
     keys: BTreeMap<Vec<u8>, Key>,
     keys_by_lease: BTreeMap<i64, BTreeSet<Vec<u8>>>,
     position: (i64, u32),
@@ -50,20 +51,29 @@ impl Replay {
         commit_index: u64,
     ) -> Self {
         self.load(base, entries);
+        let mut leases = base.leases.clone();
         (self.position, self.committed_revision) = ((revision.saturating_add(1), 0), revision);
         for entry in entries {
             match &entry.effect {
                 Effect::None => {}
-                Effect::Restriction => self.is_restricted = true,
+                Effect::Alarm => self.is_restricted = true,
+                Effect::Auth => self.has_auth_change = true,
+                Effect::GrantLease(lease) => drop(leases.insert(*lease)),
                 Effect::Write(bytes) => {
                     let mut writes = Vec::new();
                     self.choose_writes(
                         Operation::decode(&bytes[..]).unwrap_or_default(),
                         &mut writes,
                     );
-                    writes.into_iter().for_each(|write| self.apply(write));
+                    let mut puts = writes.iter().flat_map(|write| &write.put);
+                    if self.has_guessed
+                        || puts.all(|put| put.lease == 0 || leases.contains(&put.lease))
+                    {
+                        writes.into_iter().for_each(|write| self.apply(write));
+                    }
                 }
                 Effect::RevokeLease(lease) => {
+                    leases.remove(lease);
                     for name in self.keys_by_lease.remove(lease).unwrap_or_default() {
                         if self
                             .keys

@@ -4,7 +4,7 @@
 
 use base::shell::quote;
 use engine::Options;
-use etcd_files::contents::Condition;
+
 use planner::{Choice, Command, KeptData, Refusal, RefusalId};
 
 use crate::member::state::TargetState;
@@ -84,15 +84,7 @@ pub(crate) fn data_choices(state: &TargetState, options: &Options, verb: &str) -
         ),
         _ => line.into(),
     };
-    let facts = state
-        .old_data
-        .comparison
-        .as_ref()
-        .and_then(|it| it.facts.as_ref());
-    let salvage = facts.is_some_and(|facts| {
-        facts.database == Condition::Damaged
-            && !(facts.is_replay_exact && facts.log == Condition::Whole)
-    });
+    let salvage = state.old_data.needs_salvage();
     let flags = format!(
         " --source {name}{} --overwrite",
         if salvage { " --salvage" } else { "" }
@@ -124,10 +116,7 @@ pub(crate) fn data_choices(state: &TargetState, options: &Options, verb: &str) -
         ),
         with_differences(
             recover.with_loss("any writes that only the running cluster has"),
-            difference
-                .clone()
-                .map(diff_report::Difference::reversed)
-                .as_slice(),
+            &state.old_data.recovery_differences,
         ),
     ]
 }
