@@ -116,7 +116,14 @@ impl Evidence {
             // After a split, the `--source` member's sound database needs no salvage even if its WAL cannot
             // be replayed, because that WAL may have been written by a later start of etcd.
             true => source.log.is_some() || matches!(source.base, BaseData::Member(_)),
-            false => source.log.is_some() && self.members_ahead_of(source).is_empty(),
+            // A salvage cannot add the writes of another history.
+            false => {
+                source.log.is_some()
+                    && !self
+                        .candidates
+                        .iter()
+                        .any(|it| self.is_ahead_by_position(it, source))
+            }
         };
         let is_history_chosen = self.requested_source.is_some() || !self.is_split();
         is_history_chosen && !self.source().is_some_and(needs_no_salvage)
@@ -308,12 +315,13 @@ impl Evidence {
         self.names_where(|it| self.is_ahead_of(it, source))
     }
 
+    pub fn is_ahead_of(&self, member: &Candidate, source: Source) -> bool {
+        member.is_uncontained || self.is_ahead_by_position(member, source)
+    }
+
     /// Where raft indexes prove nothing, this relies on `has_own_writes`: the member may hold writes that the
     /// `--source` (or else the most advanced) member lacks. Those cases come first.
-    pub fn is_ahead_of(&self, member: &Candidate, source: Source) -> bool {
-        if member.is_uncontained {
-            return true;
-        }
+    fn is_ahead_by_position(&self, member: &Candidate, source: Source) -> bool {
         let (base, replay_end) = (self.base(source), self.replay_end(source));
         let is_past_base = member
             .log

@@ -138,7 +138,9 @@ impl Recovery {
             (_, Some(other)) if !is_about_missing_data(&other) => Some(other),
             (Some(Err(salvage_refusal)), _) => Some(salvage_refusal.clone()),
             (None, Some(refusal))
-                if choices.snapshot.is_none() && !self.salvage_inputs(evidence).is_empty() =>
+                if choices.snapshot.is_none()
+                    && !choices.salvage
+                    && !self.salvage_inputs(evidence).is_empty() =>
             {
                 let remedy = format!(
                     "{}. To see what can be rebuilt from the damaged files, add `--salvage`",
