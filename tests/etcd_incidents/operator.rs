@@ -31,6 +31,7 @@ impl Site {
                 return true;
             }
             let report: Value = output.stdout.parse().unwrap_or_default();
+            self.declare_copies_outdated(&report);
             let commands = |advice: &Value| -> Vec<String> {
                 let lines = items_if_any(&advice["commands"]).filter_map(Value::as_str);
                 // No machine is gone or retired here.
@@ -86,6 +87,20 @@ impl Site {
         );
         println!("result: {} keys, {} given up", first.len(), lost.len());
         followed
+    }
+
+    /// Takes the manual choice that is offered when a wiped node has an old copy beside its data directory.
+    fn declare_copies_outdated(&self, report: &Value) {
+        let choice = r#"If that data is outdated, rename `member` in "/var/lib/old""#;
+        let is_offered = items_if_any(&report["plan"]["steps"])
+            .flat_map(|step| items_if_any(&step["choices"]))
+            .any(|it| it["text"].as_str().unwrap().starts_with(choice));
+        for node in NODES.into_iter().filter(|_| is_offered) {
+            self.shell(
+                node,
+                "cd /var/lib; [ ! -e old/member ] || mv old/member old/outdated",
+            );
+        }
     }
 
     /// Runs a command, and then the one that its refusal names.

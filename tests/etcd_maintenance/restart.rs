@@ -57,7 +57,7 @@ fn containers_are_checked_through_their_engines() {
 
     docker(1, "stop");
     docker(2, "pause");
-    user.expect_replace("repair --yes", 0, &["no recovery is needed", healthy]);
+    user.expect_replace("repair --yes", 0, &["without losing data", healthy]);
 
     // A health check cannot see through the engine that the data is gone, but `restart` does.
     docker(2, "stop");

@@ -62,7 +62,7 @@ fn two_wiped_members_are_another_history() {
         3,
         "newer-data-exists",
     );
-    let report = user.paste(&command.replace("--dry-run", "--yes"), &["-ojson"]);
+    let report = user.paste(command, &["--yes", "-ojson"]);
     let wiped = [outage.name(0), outage.name(1)];
     assert_eq!(
         report.json()["loss"],
@@ -280,7 +280,7 @@ pub fn forced_out() {
     let replace = ["node", "etcd-n3", "--yes"];
     outage.user.expect(&replace, 3, "has at least 1 write");
     outage.user.access.drain(..4);
-    let unknown = "`--force-new-cluster` may have removed etcd-n3";
+    let unknown = "Lost, because only etcd-n3 has them: 1 object";
     outage.user.expect(&replace, 3, unknown);
 }
 

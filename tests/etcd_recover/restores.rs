@@ -162,7 +162,7 @@ fn one_node_then_different_backups() {
         advice["text"]
             .as_str()
             .unwrap()
-            .starts_with("The data of n3 includes every write")
+            .contains("The data of n3 includes every write")
     );
     user.expect(&["node", "n1", "--yes"], 3, "hash-unequal");
     refusal(user, command(&advice["choices"][1]), "newer-data-exists");
@@ -209,7 +209,7 @@ pub fn rejoined_and_stopped_early() {
     assert_eq!(plan["candidates"][2]["is_intact"], false);
     let choices = &plan["refusals"][0]["choices"];
     assert!(command(&choices[1]).contains("--source n3"), "{choices:#}");
-    let majority = command(&choices[0]).replace(" --dry-run", "");
+    let majority = command(&choices[0]).replace(" --accept-data-loss", "");
     follow(user, &refusal(user, &majority, "newer-data-exists"));
     units.assert_healthy(&keys);
 }
