@@ -94,7 +94,7 @@ impl Site {
         let choice = r#"If that data is outdated, rename `member` in "/var/lib/old""#;
         let is_offered = items_if_any(&report["plan"]["steps"])
             .flat_map(|step| items_if_any(&step["choices"]))
-            .any(|it| it["text"].as_str().unwrap().starts_with(choice));
+            .any(|it| it["label"].as_str().unwrap().starts_with(choice));
         for node in NODES.into_iter().filter(|_| is_offered) {
             self.shell(
                 node,
