@@ -165,10 +165,7 @@ fn one_node_then_different_backups() {
             .contains("The data of n3 includes every write")
     );
     user.expect(&["node", "n1", "--yes"], 3, "hash-unequal");
-    let older = lab::items(&advice["choices"])
-        .map(command)
-        .find(|it| !it.contains("--source n3"));
-    refusal(user, older.unwrap(), "newer-data-exists");
+    refusal(user, command(&advice["choices"][1]), "newer-data-exists");
     assert_eq!(
         remedy(user, "revision-mismatch"),
         advice,

@@ -100,12 +100,14 @@ impl ClusterView<'_> {
         }
         // A higher revision is no reason to prefer a history.
         let mut ordered = histories.clone();
+        let complete = self.names_with_every_write();
         ordered.sort_by_key(|history| {
+            let lacking = histories
+                .iter()
+                .filter(|other| !history.has_all_writes_of(other));
             (
-                histories
-                    .iter()
-                    .filter(|other| !history.has_all_writes_of(other))
-                    .count(),
+                Some(history.names()) != complete,
+                lacking.count(),
                 history.names(),
             )
         });
@@ -156,16 +158,20 @@ impl ClusterView<'_> {
         finding
     }
 
+    fn names_with_every_write(&self) -> Option<String> {
+        let histories = self.histories();
+        let (newest, others) = histories.split_first()?;
+        let has_all = others.iter().all(|other| newest.has_all_writes_of(other));
+        has_all.then(|| newest.names())
+    }
+
     /// The text above the choices. It recommends the newest history if that has every write.
     fn choice_introduction(&self) -> String {
-        if let Some((newest, others)) = self.histories().split_first()
-            && others.iter().all(|other| newest.has_all_writes_of(other))
-        {
+        if let Some(names) = self.names_with_every_write() {
             return format!(
-                "Keep clients from writing, and choose which data to keep. The data of {} includes \
+                "Keep clients from writing, and choose which data to keep. The data of {names} includes \
                  every write to a key that the other running members have, so use it as the source \
-                 unless you want to go back to older data.",
-                newest.names()
+                 unless you want to go back to older data."
             );
         }
         CHOOSE_DATA_TEXT.to_owned()
