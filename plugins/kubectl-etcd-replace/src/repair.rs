@@ -153,7 +153,10 @@ impl Repair {
                     if refusals.iter().all(|it| it.id == RefusalId::HasQuorum) => {}
                 Ok(Performed::Refused(refusals)) => {
                     let (kind, remedy) = step_after(&refusals, Command::run(operation, &flags));
-                    if kind != StepKind::Automatic {
+                    // That the members are intact is a result, and the next step states it.
+                    if kind != StepKind::Automatic
+                        || refusals.iter().any(|it| it.id != RefusalId::MembersIntact)
+                    {
                         self.print_reasons(&refusals);
                     }
                     replace_first_step(&mut assessment.plan, kind, remedy);

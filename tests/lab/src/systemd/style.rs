@@ -75,6 +75,14 @@ impl Style {
         };
         link(&binaries.etcd, &node.folder().join(etcd))?;
         link(&binaries.etcdctl, &node.folder().join("usr/bin/etcdctl"))?;
+        // From 3.6 on, etcdctl cannot restore a snapshot.
+        if let Some(etcdutl) = binaries
+            .etcdutl
+            .as_ref()
+            .filter(|_| binaries.version.as_str() >= "3.6")
+        {
+            link(etcdutl, &node.folder().join("usr/bin/etcdutl"))?;
+        }
         let file = |path: &str, text: &str| write(&node.host_path(path), text);
         let unit = |service: &str| write_unit(node, self.unit(), service);
         let settings = self.settings(node, all);

@@ -70,6 +70,11 @@ impl Recovery {
         if !evidence.needs_choice() || !is_about_source {
             return None;
         }
+        self.with_source_choices(refusal)
+    }
+
+    /// Adds a command for each history, or returns `None` if no member can be the source.
+    pub(super) fn with_source_choices(&self, refusal: Refusal) -> Option<Refusal> {
         // Work out what a recovery from each member would restore and lose.
         let sources = 0..self.members.len();
         let evidence_by_source: Vec<_> = sources

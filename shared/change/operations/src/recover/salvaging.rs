@@ -136,6 +136,15 @@ impl Recovery {
         let choices = &self.record.choices;
         match (&self.salvage, blocker) {
             (_, Some(other)) if !is_about_missing_data(&other) => Some(other),
+            (Some(Err(mixed)), _)
+                if mixed.id == RefusalId::ClustersDiffer
+                    && choices.source.is_none()
+                    && choices.snapshot.is_none() =>
+            {
+                let refusal = Refusal::new(mixed.id, &mixed.sentence, "Choose the data to keep.");
+                self.with_source_choices(refusal)
+                    .or_else(|| Some(mixed.clone()))
+            }
             (Some(Err(salvage_refusal)), _) => Some(salvage_refusal.clone()),
             (None, Some(refusal))
                 if choices.snapshot.is_none()
