@@ -331,3 +331,19 @@ fn a_survivor_becomes_corrupt_beside_the_new_learner() {
         ],
     );
 }
+
+#[test]
+fn two_restored_members_beside_damaged_files() {
+    let events = [
+        Write,
+        Rejoin(1),
+        Backup,
+        Write,
+        Crash,
+        Restore(1),
+        Restore(0),
+        DamageLog(2),
+        DestroyPages(2),
+    ];
+    Site::after("mixed-salvage", &events).repair_and_check(|count| count - 1);
+}

@@ -267,12 +267,8 @@ pub fn with_other_flags() {
     units.restore(&[0], |node| units.cluster_flags(node, "two"));
     units.put(1, "b");
     let advice = remedy(user, "cluster-id-mismatch");
-    let removal = command(&advice).replace(" node ", " remove ");
-    refusal(user, &removal, "more-data-than-here");
-    follow(
-        user,
-        &refusal(user, command(&advice), "more-data-than-here"),
-    );
+    // Nobody could write to the restored data, so the cluster contains it and no consent is needed.
+    follow(user, &advice);
     units.assert_healthy(&["a", "b"]);
 
     // Each of two nodes becomes a cluster of its own, and the third loses its quorum.
