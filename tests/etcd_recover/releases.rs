@@ -19,11 +19,12 @@ use Operation::{Defrag, MoveLeader, Promote, Quota, Recover, Remove, Replace};
 const FIRST: &str = "c3229a4";
 
 /// Each release, with the operations that it added.
-const RELEASES: [(&str, &[Operation]); 4] = [
+const RELEASES: [(&str, &[Operation]); 5] = [
     (FIRST, &[Replace]),
     ("97cd97d", &[Recover]),
     ("c955820", &[Remove, Defrag]),
     ("7a80521", &[Quota, MoveLeader, Promote]),
+    ("fc46ac3", &[]),
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -141,9 +141,7 @@ impl Recovery {
                     && choices.source.is_none()
                     && choices.snapshot.is_none() =>
             {
-                let refusal = Refusal::new(mixed.id, &mixed.sentence, "Choose the data to keep.");
-                self.with_source_choices(refusal)
-                    .or_else(|| Some(mixed.clone()))
+                Some(self.salvage_choices(mixed))
             }
             (Some(Err(salvage_refusal)), _) => Some(salvage_refusal.clone()),
             (None, Some(refusal))
@@ -161,6 +159,34 @@ impl Recovery {
                 Some(Refusal { remedy, ..refusal }.with_commands([command]))
             }
             (_, blocker) => blocker,
+        }
+    }
+
+    /// Offers each history, including those that only damaged files hold.
+    fn salvage_choices(&self, mixed: &Refusal) -> Refusal {
+        let refusal = Refusal::new(mixed.id, &mixed.sentence, "Choose the data to keep.");
+        let mut choices = self
+            .with_source_choices(refusal.clone())
+            .map(|it| it.choices)
+            .unwrap_or_default();
+        for (position, member) in self.members.iter().enumerate() {
+            let evidence = self.survey_for(Some(position)).evidence();
+            if evidence.source().is_none() && !self.salvage_inputs(&evidence).is_empty() {
+                let label = format!(
+                    "Rebuild the data of {} from its damaged files, and put it on every member.",
+                    member.name()
+                );
+                let loss = "what cannot be rebuilt, and any writes that only the others have. The command asks first";
+                choices.push(
+                    planner::Choice::new(label, [self.source_command(member.name(), false)])
+                        .with_loss(loss),
+                );
+            }
+        }
+        if choices.is_empty() {
+            mixed.clone()
+        } else {
+            refusal.with_choices(choices)
         }
     }
 
