@@ -22,6 +22,8 @@ pub enum Lab {
     Status(Which),
     /// Inject a fault into a node, or list the faults if none is specified
     Break(Break),
+    /// Create etcd in a StatefulSet, on a lab with a pod network
+    StatefulSet(StatefulSet),
     /// Undo every fault
     Heal(Which),
     /// Inject each fault in turn and save etcd's logs
@@ -51,6 +53,9 @@ pub struct Up {
     /// Create kubeadm control plane nodes with kubelets, static pods and stacked etcd
     #[arg(long, conflicts_with_all = ["nodes", "no_api", "engine"])]
     kubeadm: bool,
+    /// Create one kubeadm node with a pod network, for StatefulSets
+    #[arg(long, requires = "kubeadm", conflicts_with = "members")]
+    pod_network: bool,
     /// Run etcd as systemd services, until this command is interrupted
     #[arg(long, conflicts_with_all = ["kubeadm", "etcd", "root", "nodes", "api", "bare_image", "engine", "network"])]
     systemd: bool,
@@ -78,6 +83,20 @@ pub struct Up {
     /// N in the address range 10.78.N.0/24 [default: the first free range]
     #[arg(long)]
     network: Option<u8>,
+}
+
+#[derive(Debug, Args)]
+pub struct StatefulSet {
+    #[command(flatten)]
+    which: Which,
+    /// A new namespace
+    namespace: String,
+    /// plain, tls, quota, or the stand-ins for Bitnami's charts: chart9 and chart12
+    #[arg(default_value = "plain", value_parser = |text: &str| serde_json::from_value::<lab::Shape>(text.into()))]
+    shape: lab::Shape,
+    /// Number of etcd members
+    #[arg(long, default_value_t = 3)]
+    members: usize,
 }
 
 #[derive(Debug, Args)]
@@ -112,6 +131,14 @@ impl Lab {
             }
             Self::Status(which) => status(&which.open()?, printer),
             Self::Break(what) => what.run(printer)?,
+            Self::StatefulSet(what) => {
+                let lab = what.which.open()?;
+                let set =
+                    lab::StatefulSet::create(&lab, &what.namespace, what.shape, what.members)?;
+                for member in 0..what.members {
+                    printer.data(&format!("etcd-{member} {}", set.data_dir(member).display()));
+                }
+            }
             Self::Record(what) => {
                 crate::record::record(&what.which.open()?, &what.folder, &what.faults, printer)?
             }
@@ -171,10 +198,12 @@ impl Up {
         } else {
             LabSpec::named(self.which.name)
         };
-        let mut spec = spec.members(self.members);
+        let members = if self.pod_network { 1 } else { self.members };
+        let mut spec = spec.members(members);
+        spec.has_pod_network = self.pod_network;
         spec.root = self.which.root;
         spec.network = self.network;
-        spec.nodes = self.nodes.unwrap_or(self.members);
+        spec.nodes = self.nodes.unwrap_or(members);
         spec.etcd.release = self.etcd;
         spec.api = self.api || !self.no_api;
         if self.bare_image {

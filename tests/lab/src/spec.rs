@@ -32,6 +32,9 @@ pub struct LabSpec {
     /// Skips the copy of the initial data that `heal` needs, which saves a restart of every member.
     #[serde(default)]
     pub is_single_use: bool,
+    /// Gives the only node of a kubeadm lab what StatefulSets need.
+    #[serde(default)]
+    pub has_pod_network: bool,
 }
 
 impl LabSpec {
@@ -47,6 +50,7 @@ impl LabSpec {
             engine: Engine::System,
             kind: Kind::Rke1,
             is_single_use: false,
+            has_pod_network: false,
         }
     }
 
@@ -62,6 +66,16 @@ impl LabSpec {
             },
             ..Self::named(name)
         }
+    }
+
+    /// One kubeadm node with a pod network, DNS and the controllers for StatefulSets.
+    pub fn for_stateful_sets(name: impl Into<String>) -> Self {
+        Self {
+            nodes: 1,
+            has_pod_network: true,
+            ..Self::kubeadm(name)
+        }
+        .members(1)
     }
 
     /// Where labs live unless told otherwise.

@@ -52,6 +52,7 @@ pub(crate) fn bring_up(
         etcd_version: &binaries.version,
         balancer: network.host(),
         nodes,
+        has_pod_network: spec.has_pod_network,
     };
     let driver = storage_driver(&folder);
     at_once(nodes, |node| {
@@ -59,6 +60,9 @@ pub(crate) fn bring_up(
         runtime.install(node, driver)?;
         kubelet::install(node)?;
         network.connect(node.index)?;
+        if spec.has_pod_network {
+            super::pod_network::install(node)?;
+        }
         boot(node)
     })?;
     stage("nodes are up");
@@ -101,6 +105,17 @@ pub(crate) fn bring_up(
     stage("every API server answers");
     finish(&documents)?;
     stage("kubeadm has registered the control planes");
+    if spec.has_pod_network {
+        plane
+            .kubectl()
+            .args([
+                "taint",
+                "nodes",
+                "--all",
+                "node-role.kubernetes.io/control-plane-",
+            ])
+            .ok()?;
+    }
     plane.wait_nodes()?;
     stage("nodes are ready");
     if release.minor < 32 {

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::balancer::PORT;
 use super::images::{PAUSE, REPOSITORY};
+use super::pod_network;
 use super::release::Release;
 use super::runtime::Runtime;
 use crate::etcd::initial_cluster;
@@ -23,12 +24,13 @@ pub(super) struct Documents<'a> {
     pub(super) etcd_version: &'a str,
     pub(super) balancer: Ipv4Addr,
     pub(super) nodes: &'a [Node],
+    pub(super) has_pod_network: bool,
 }
 
 impl Documents<'_> {
     /// The configuration file of a node, as a YAML stream of JSON documents.
     pub(super) fn of(&self, node: &Node) -> String {
-        [self.init(node), self.cluster(node), kubelet()]
+        [self.init(node), self.cluster(node), kubelet(node)]
             .map(|document| format!("---\n{document:#}\n"))
             .concat()
     }
@@ -76,6 +78,10 @@ impl Documents<'_> {
     }
 
     fn cluster(&self, node: &Node) -> Value {
+        let controllers = match self.has_pod_network {
+            true => format!("{CONTROLLERS},{}", pod_network::CONTROLLERS),
+            false => CONTROLLERS.to_owned(),
+        };
         // With the defaults, a busy test machine causes elections.
         let mut etcd = vec![("heartbeat-interval", "250"), ("election-timeout", "2500")];
         // `kubeadm join` lists the members that exist when the node joins.
@@ -101,7 +107,7 @@ impl Documents<'_> {
             "scheduler": self.component(&[("leader-elect", "false")]),
             "controllerManager": self.component(&[
                 ("leader-elect", "false"),
-                ("controllers", CONTROLLERS),
+                ("controllers", &controllers),
                 ("flex-volume-plugin-dir", VOLUME_PLUGINS),
             ]),
         })
@@ -118,7 +124,7 @@ impl Documents<'_> {
     }
 }
 
-fn kubelet() -> Value {
+fn kubelet(node: &Node) -> Value {
     json!({
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",
@@ -131,6 +137,7 @@ fn kubelet() -> Value {
         "makeIPTablesUtilChains": false,
         "volumePluginDir": VOLUME_PLUGINS,
         "resolvConf": "/etc/resolv.conf",
+        "clusterDNS": [pod_network::bridge_address(node)],
         "failSwapOn": false,
         // The disk belongs to the host, and an image that was collected cannot be pulled again.
         "evictionHard": {

@@ -50,6 +50,14 @@ pub(crate) fn use_etcd(node: &Node, etcd: &EtcdBinaries, image: Image) -> Result
     Runtime::of(node).load(node, &archive)
 }
 
+/// Loads an image that consists of one layer.
+pub(crate) fn load_image(node: &Node, layer: &Path, name: &str, entrypoint: &str) -> Result<()> {
+    Runtime::of(node).load(
+        node,
+        &archive(layer, "image", &[name.to_owned()], entrypoint)?,
+    )
+}
+
 /// Wraps one layer in the format of `docker save`, and caches the result next to the layer.
 fn archive(layer: &Path, suffix: &str, names: &[String], entrypoint: &str) -> Result<PathBuf> {
     let path = layer.with_extension(format!("{suffix}.tar"));

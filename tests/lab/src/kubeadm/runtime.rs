@@ -15,10 +15,10 @@ use crate::wait::{self, PATIENCE};
 pub(super) const UNPRIVILEGED: &str =
     "setpriv --bounding-set=-sys_module,-sys_boot,-sys_time,-sys_rawio,-sys_nice";
 
-const CONFIG: &str = "/etc/containerd/config.toml";
+pub(super) const CONFIG: &str = "/etc/containerd/config.toml";
 const CTR: &str = "/etc/lab/ctr";
 
-/// A node is Ready only with a pod network. No plugin ever runs, because all pods use the host network.
+/// A node is Ready only with a pod network. This one suffices for pods on the host network.
 const NETWORK: &str = r#"{"cniVersion":"1.0.0","name":"lab","plugins":[{"type":"loopback"}]}"#;
 
 /// The container runtime of a kubeadm node.

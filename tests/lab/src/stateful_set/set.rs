@@ -1,0 +1,213 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Creates a StatefulSet, and damages its members from the node.
+
+use std::fmt::Display;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::path::{Path, PathBuf};
+
+use serde_json::json;
+
+use super::manifests::{PASSWORD, STAND_IN_IMAGE, STOP_HOOK, Shape};
+use crate::etcd::{CertificateFor, Pki, tar_of};
+use crate::{Lab, LabError, PATIENCE, Result, Run, files, until};
+
+/// The StatefulSet `etcd`, in a namespace of its own.
+#[derive(Debug)]
+pub struct StatefulSet<'a> {
+    pub lab: &'a Lab,
+    pub namespace: String,
+    pub shape: Shape,
+    pub replicas: usize,
+}
+
+impl<'a> StatefulSet<'a> {
+    /// Returns once every member is healthy and has some data.
+    pub fn create(lab: &'a Lab, namespace: &str, shape: Shape, replicas: usize) -> Result<Self> {
+        let set = Self {
+            lab,
+            namespace: namespace.to_owned(),
+            shape,
+            replicas,
+        };
+        for member in 0..replicas {
+            files::create_dir(set.volume(member))?;
+        }
+        if shape.is_stand_in() {
+            set.load_stand_in()?;
+        }
+        let pki = Pki::make(&lab.node(0).host_path(&set.node_path("pki")), "etcd-ca")?;
+        pki.issue(
+            "etcd",
+            &CertificateFor::server(
+                "etcd",
+                vec![format!("*.etcd.{namespace}.svc.cluster.local")],
+                Vec::new(),
+            ),
+        )?;
+        let mut secret = json!({"password": PASSWORD});
+        for (name, path) in [
+            ("ca", pki.certificate("ca")),
+            ("cert", pki.certificate("etcd")),
+            ("key", pki.key("etcd")),
+        ] {
+            secret[name] = files::read(&path)?.into();
+            files::copy(path, lab.node(0).host_path(&set.node_path(name)))?;
+        }
+        set.kubectl()
+            .args(["create", "-f-"])
+            .input(set.objects(&secret).to_string())
+            .ok()?;
+        set.wait_healthy()?;
+        let puts = String::from_iter(
+            (0..100).map(|key| format!("put /seed/{key} {}\n", "x".repeat(2000))),
+        );
+        set.etcdctl()?
+            .arg("txn")
+            .input(format!("\n{puts}\n\n"))
+            .ok()?;
+        if shape.is_stand_in() {
+            set.etcdctl()?
+                .args(["user", "add", &format!("root:{PASSWORD}")])
+                .ok()?;
+            set.etcdctl()?.args(["auth", "enable"]).ok()?;
+        }
+        Ok(set)
+    }
+
+    fn load_stand_in(&self) -> Result<()> {
+        let (text, script, etcd) = (
+            include_str!("bitnami_stand_in.sh"),
+            self.lab.folder().join("stand-in.sh"),
+            self.lab.binaries(),
+        );
+        files::write(&script, text)?;
+        let own = [
+            (&script, "start"),
+            (&script, &STOP_HOOK[1..]),
+            (&etcd.etcd, "usr/local/bin/etcd"),
+            (&etcd.etcdctl, "usr/local/bin/etcdctl"),
+        ];
+        let mut programs = own.map(|(from, to)| (from.clone(), to.to_owned())).to_vec();
+        programs.extend(
+            ["sh", "cat", "chmod", "grep", "head", "mv", "rm", "sleep"]
+                .map(|name| (Path::new("/bin").join(name), format!("bin/{name}"))),
+        );
+        let digest = BuildHasherDefault::<DefaultHasher>::new().hash_one(text);
+        let layer = tar_of(&format!("stand-in-{}-{digest:x}", etcd.version), &programs)?;
+        crate::kubeadm::load_image(self.lab.node(0), &layer, STAND_IN_IMAGE, "/start")
+    }
+
+    pub(super) fn node_path(&self, name: impl Display) -> String {
+        format!("/var/lib/volumes/{}/{name}", self.namespace)
+    }
+
+    /// The root of a member's volume, on the host.
+    pub fn volume(&self, member: usize) -> PathBuf {
+        self.lab.node(0).host_path(&self.node_path(member))
+    }
+
+    /// A member's data directory, on the host.
+    pub fn data_dir(&self, member: usize) -> PathBuf {
+        match self.shape {
+            Shape::Plain | Shape::Quota => self.volume(member),
+            _ => self.volume(member).join("data"),
+        }
+    }
+
+    pub(super) fn scheme(&self) -> &'static str {
+        if self.shape == Shape::Tls {
+            "https"
+        } else {
+            "http"
+        }
+    }
+
+    pub fn url(&self, member: usize, port: u16) -> String {
+        format!(
+            "{}://etcd-{member}.etcd.{}.svc.cluster.local:{port}",
+            self.scheme(),
+            self.namespace
+        )
+    }
+
+    pub(super) fn endpoints(&self) -> String {
+        Vec::from_iter((0..self.replicas).map(|it| self.url(it, 2379))).join(",")
+    }
+
+    pub fn kubectl(&self) -> Run {
+        self.lab.kubectl_with(["--namespace", &self.namespace])
+    }
+
+    /// etcdctl for all members. It runs on the node, because the host has no route to the pods.
+    pub fn etcdctl(&self) -> Result<Run> {
+        self.etcdctl_at(&self.endpoints())
+    }
+
+    pub fn etcdctl_at(&self, endpoints: &str) -> Result<Run> {
+        let etcdctl = self
+            .lab
+            .node(0)
+            .run([&self.lab.binaries().etcdctl])?
+            .args(["--endpoints", endpoints]);
+        Ok(match self.shape {
+            Shape::Tls => etcdctl.args(
+                [("cacert", "ca"), ("cert", "cert"), ("key", "key")]
+                    .map(|(flag, name)| format!("--{flag}={}", self.node_path(name))),
+            ),
+            Shape::Chart9 | Shape::Chart12 => etcdctl.arg(format!("--user=root:{PASSWORD}")),
+            Shape::Plain | Shape::Quota => etcdctl,
+        })
+    }
+
+    pub fn wait_healthy(&self) -> Result<()> {
+        until("healthy members", 2 * PATIENCE, || {
+            self.etcdctl()
+                .map_err(|error| error.to_string())?
+                .args(["endpoint", "health"])
+                .attempt()
+                .map(drop)
+        })
+    }
+
+    /// Suspends the members, changes each data directory, and kills them. No preStop hook runs.
+    pub fn crash(&self, members: &[usize], change: impl Fn(&Path) -> Result<()>) -> Result<()> {
+        let node = self.lab.node(0);
+        let mut ids = Vec::new();
+        for member in members {
+            let hosts = format!("etcd-{member}.etcd.{}.svc", self.namespace);
+            let script = r#"for id in $(pgrep -x etcd); do grep -qF "$0" /proc/$id/root/etc/hosts && echo $id && exit; done"#;
+            ids.push(
+                node.run(["sh", "-c", script, &hosts])?
+                    .ok()?
+                    .trim()
+                    .to_owned(),
+            );
+        }
+        node.run(["kill", "-STOP"])?.args(&ids).ok()?;
+        members
+            .iter()
+            .try_for_each(|member| change(&self.data_dir(*member)))?;
+        node.run(["kill", "-KILL"])?.args(&ids).ok().map(drop)
+    }
+
+    /// Makes the members panic with `freepages` at each start.
+    pub fn corrupt(&self, members: &[usize]) -> Result<()> {
+        self.crash(members, |data_dir| {
+            let path = data_dir.join("member/snap/db");
+            let mut bytes = std::fs::read(&path).map_err(LabError::file("read", &path))?;
+            crate::fault::reference_page_twice(&mut bytes)?;
+            files::write(path, bytes)
+        })
+    }
+
+    pub fn wipe(&self, member: usize) -> Result<()> {
+        self.crash(&[member], |data_dir| {
+            Run::new("rm")
+                .args(["-rf", "member", "wal", "member_id"])
+                .dir(data_dir)
+                .ok()
+                .map(drop)
+        })
+    }
+}
