@@ -30,7 +30,9 @@ pub(super) async fn examine(
     let config_file = unit
         .get("ExecStart")
         .split_once("-config-file")
-        .and_then(|(_, rest)| rest.get(1..)?.split(' ').next());
+        .and_then(|(_, rest)| rest.get(1..)?.split_once(' '))
+        // systemd shows no quotes, so any other word may be the rest of a path with a space.
+        .and_then(|(path, rest)| rest.starts_with(['-', ';']).then_some(path));
     paths.extend(config_file.map(|path| ("config-file", path)));
     paths.extend(unit.programs("ExecStart").map(|path| ("ExecStart", path)));
     paths.retain(|(_, path)| {
