@@ -20,7 +20,19 @@ use crate::exit;
 
 pub fn cmd_check(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     if args.rbac {
-        let roles = cluster_roles(args.access.via().map(Via::from));
+        let mut roles = cluster_roles(args.access.via().map(Via::from));
+        if let Some(namespace) = args
+            .access
+            .kube
+            .namespace
+            .as_ref()
+            .filter(|_| args.access.kube.selection().is_hosted() && args.access.via().is_none())
+        {
+            roles += &format!(
+                "---\n# Checks and repairs a StatefulSet. It needs none of the roles above.\n{}",
+                kubernetes::stateful_set_role(namespace)
+            );
+        }
         if roles.is_empty() {
             return Err(ShownError::usage("this access method needs no Kubernetes permissions")
                 .with_hint("`--rbac` applies to `--via api`, `api-portforward`, `api-exec` and `api-helper`"));

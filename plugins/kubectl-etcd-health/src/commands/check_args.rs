@@ -98,6 +98,9 @@ pub struct FleetArgs {
     /// Check the contexts that match GLOB, such as 'prod-*'; '!GLOB' excludes (can be repeated)
     #[arg(long, value_name = "GLOB", group = "fleet")]
     pub contexts: Vec<String>,
+    /// Check every etcd in the current cluster, including those of applications
+    #[arg(short = 'A', long, conflicts_with_all = ["fleet", "namespace", "user", "password", "watch", "rbac", "upgrade_to", "ssh", "endpoints", "docker_host", "docker_context"])]
+    pub all_namespaces: bool,
     /// Number of contexts to check at the same time
     #[arg(long, value_name = "N", default_value_t = 32, requires = "fleet",
         value_parser = clap::value_parser!(u16).range(1..=256))]
@@ -108,8 +111,8 @@ pub struct FleetArgs {
 }
 
 impl FleetArgs {
-    /// Whether the user asked for more than the current context.
+    /// Whether the user asked for more than one cluster.
     pub fn is_requested(&self) -> bool {
-        self.all_contexts || !self.contexts.is_empty()
+        self.all_contexts || self.all_namespaces || !self.contexts.is_empty()
     }
 }

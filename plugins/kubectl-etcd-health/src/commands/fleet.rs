@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `--all-contexts` and `--contexts`: checks the clusters of many kubeconfig contexts (a *fleet*) at once.
+//! `--all-contexts`, `--contexts` and `--all-namespaces`: checks many clusters (a *fleet*) at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,15 +31,34 @@ pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     validate(args)?;
     let fleet = Fleet::load(args.access.kube.kubeconfig.clone())?;
     let all_contexts = fleet.context_names();
-    let selected = select_contexts(&all_contexts, &args.fleet.contexts)?;
+    let (selected, noun) = match args.fleet.all_namespaces {
+        true => (runtime()?.block_on(select_namespaces(args))?, "cluster"),
+        false => {
+            let names = select_contexts(&all_contexts, &args.fleet.contexts)?.into_iter();
+            (
+                names
+                    .map(|name| {
+                        (
+                            name.clone(),
+                            KubeArgs {
+                                context: Some(name),
+                                ..args.access.kube.clone()
+                            },
+                        )
+                    })
+                    .collect(),
+                "context",
+            )
+        }
+    };
     let settings_errors = ambiguous_settings(&all_contexts);
     forbid_prompts();
     raise_open_file_limit();
 
     let (cancel, cancelled) = watch::channel(false);
-    let check = async |name: &String| {
+    let check = async |(name, kube): &(String, KubeArgs)| {
         let mut args = args.clone();
-        args.access.kube.context = Some(name.clone());
+        args.access.kube = kube.clone();
         args.access.kube.fleet = Some(fleet.clone());
         let command = Plugin::Health.line_with("", &args.access.to_flags());
         let result = match settings_errors.get(name) {
@@ -48,7 +67,7 @@ pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
         };
         ContextReport::new(name.clone(), command, outcome(result))
     };
-    let status = |done| format!("checked {done} of {} contexts", selected.len());
+    let status = |done| format!("checked {done} of {} {noun}s", selected.len());
     let progress = printer.progress(&status(0), None);
     let mut reports = Vec::new();
     runtime()?.block_on(async {
@@ -69,13 +88,38 @@ pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
     if *cancelled.borrow() {
         return Err(interrupted());
     }
-    let report = FleetReport::new(reports);
+    let report = FleetReport::new(reports).of(noun);
     printer.data(&report.render(report_options(args, printer)));
     // The verdicts are sorted worst first.
     let verdicts = report.verdicts();
     let mut codes = verdicts.map(|verdict| exit_code(verdict, args.fail_on));
     let worst_failure = codes.find(|code| *code != exit::HEALTHY);
     Ok(worst_failure.unwrap_or(exit::HEALTHY))
+}
+
+/// Returns the name and the flags of the control plane's etcd, and of each one in a namespace.
+async fn select_namespaces(args: &CheckArgs) -> Result<Vec<(String, KubeArgs)>, ShownError> {
+    let (kube, options) = (
+        &args.access.kube,
+        cluster::access::kube_options(&settings(&args.access)?),
+    );
+    let hosted =
+        kubernetes::hosted_clusters(&kubernetes::KubeTarget::load(&options).await?).await?;
+    let hosted = hosted.into_iter().map(|it| {
+        let name = Vec::from_iter(it.namespace.iter().chain(&it.stateful_set).cloned()).join("/");
+        (
+            name,
+            KubeArgs {
+                namespace: it.namespace,
+                statefulset: it.stateful_set,
+                ..kube.clone()
+            },
+        )
+    });
+    Ok([("control-plane".to_owned(), kube.clone())]
+        .into_iter()
+        .chain(hosted)
+        .collect())
 }
 
 /// Converts a check's result for the report. A control plane that a provider manages is not a failure.

@@ -16,6 +16,10 @@ pub fn access_flags(id: &str, words: &[OsString]) -> Option<ArgValueCandidates> 
     let kubeconfig = cli::completion::flag_value(words, "--kubeconfig").map(PathBuf::from);
     Some(match id {
         "context" => ArgValueCandidates::new(move || contexts(kubeconfig.clone())),
+        "namespace" | "statefulset" => {
+            let (words, id) = (words.to_vec(), id.to_owned());
+            ArgValueCandidates::new(move || hosted_clusters(&words, &id))
+        }
         "endpoints" => ArgValueCandidates::new(endpoints),
         "docker_host" => ArgValueCandidates::new(docker_hosts),
         "docker_context" => ArgValueCandidates::new(docker_contexts),
@@ -31,6 +35,28 @@ pub fn contexts(kubeconfig: Option<PathBuf>) -> Vec<CompletionCandidate> {
     };
     let names = context_names(&selection).unwrap_or_default();
     names.into_iter().map(CompletionCandidate::new).collect()
+}
+
+/// Lists the StatefulSets that run etcd, or their namespaces.
+fn hosted_clusters(words: &[OsString], id: &str) -> Vec<CompletionCandidate> {
+    let flag = |name| cli::completion::flag_value(words, name);
+    let options = KubeOptions {
+        kubeconfig: flag("--kubeconfig").map(PathBuf::from),
+        context: flag("--context"),
+        ..KubeOptions::default()
+    };
+    let namespace = flag("--namespace")
+        .or_else(|| flag("-n"))
+        .filter(|_| id != "namespace");
+    let found = cli::completion::run_with_timeout(kubernetes::hosted_clusters_for_completion(
+        &options,
+        namespace.as_deref(),
+    ));
+    let pairs = found.into_iter().flatten().filter_map(|it| match id {
+        "namespace" => it.namespace.zip(it.stateful_set),
+        _ => it.stateful_set.zip(it.namespace),
+    });
+    with_descriptions(pairs.collect())
 }
 
 /// Lists the ids that the `explain` command accepts.

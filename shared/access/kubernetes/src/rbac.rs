@@ -69,6 +69,55 @@ const ROLES: &[Role] = &[
     },
 ];
 
+const CHANGE_REPLICA: [Rule; 2] = [
+    rule(&["pods", "pods/ephemeralcontainers"], &["patch"]),
+    EXEC_AND_FORWARD,
+];
+/// For an image without a shell, a second pod copies the node helper from a ConfigMap.
+const COPY_HELPER: [Rule; 3] = [
+    rule(&["pods"], &["create", "delete"]),
+    rule(&["configmaps"], &["create", "update", "delete"]),
+    READ_LOGS,
+];
+
+/// The verbs and resources with which a pod of a StatefulSet is changed.
+pub(crate) fn stateful_set_changes(
+    copies_helper: bool,
+) -> impl Iterator<Item = (&'static str, &'static str)> {
+    let rules = CHANGE_REPLICA
+        .iter()
+        .chain(COPY_HELPER.iter().filter(move |_| copies_helper));
+    rules.flat_map(|rule| {
+        rule.resources
+            .iter()
+            .flat_map(|resource| rule.verbs.iter().map(|verb| (*verb, *resource)))
+    })
+}
+
+/// Returns the Role that checks and repairs a StatefulSet, as YAML.
+pub fn stateful_set_role(namespace: &str) -> String {
+    let mut text = format!(
+        "apiVersion: rbac.authorization.k8s.io/v1\nkind: Role\nmetadata:\n  name: kubectl-etcd\n  namespace: {namespace:?}\nrules:\n\
+         - apiGroups: [apps]\n  resources: [statefulsets]\n  verbs: [get, list]\n"
+    );
+    let read = [
+        READ_PODS_AND_EVENTS,
+        rule(
+            &[
+                "services",
+                "persistentvolumeclaims",
+                "configmaps",
+                "secrets",
+            ],
+            &["get"],
+        ),
+    ];
+    for rules in [&read[..], &CHANGE_REPLICA, &COPY_HELPER] {
+        write_rules(&mut text, rules);
+    }
+    text
+}
+
 /// Returns the ClusterRoles of one access method, or of all, as YAML documents.
 pub fn cluster_roles(only: Option<Via>) -> String {
     let mut text = String::new();
@@ -101,6 +150,10 @@ fn write_cluster_role(text: &mut String, name: &str, rules: &[Rule]) {
         text,
         "apiVersion: rbac.authorization.k8s.io/v1\nkind: ClusterRole\nmetadata:\n  name: {name}\nrules:\n"
     );
+    write_rules(text, rules);
+}
+
+fn write_rules(text: &mut String, rules: &[Rule]) {
     for rule in rules {
         let _ = writeln!(
             text,

@@ -125,15 +125,20 @@ impl Cluster {
         self.discovery.borrow().as_ref()?.site.clone()
     }
 
+    /// The user that was given, or else the one that the pods' definition names.
+    pub fn login(&self) -> Option<cluster::access::Login> {
+        self.discovery.borrow().as_ref()?.login.clone()
+    }
+
     pub fn settings(&self) -> &Settings {
         &self.settings
     }
 
-    /// The API server's address, if one was asked.
+    /// The API server's address, if one was asked and may depend on this etcd.
     pub fn api_server(&self) -> Option<String> {
         let discovery = self.discovery.borrow();
         let kubernetes = discovery.as_ref()?.kubernetes.as_ref()?;
-        Some(kubernetes.server.clone())
+        (!self.settings.kube.selection().is_hosted()).then(|| kubernetes.server.clone())
     }
 
     /// Whether the API server responded during discovery.
@@ -168,6 +173,10 @@ impl Cluster {
         let mut access = self.backend.access(self.settings.clone()).await?;
         let user_chose_method = self.settings.via.is_some();
         if access.etcdctl.is_some() && !user_chose_method && !self.avoids_helper_pod {
+            if self.settings.kube.selection().is_hosted() {
+                return Err(ShownError::refused("no client certificate for etcd could be read").caused_by(access.report.notes.join("; "))
+.with_hint("pass `--cacert`, `--cert` and `--key`, or ask for access to the Secret that the pods mount"));
+            }
             // No client certificate was found, so access fell back to the etcdctl in etcd's pods. A snapshot
             // and the lock need real connections, so start a helper pod that reads a certificate.
             let settings = Settings {
@@ -271,8 +280,7 @@ impl Cluster {
     /// A client of the member at `endpoint`, logged in if a user is given.
     pub async fn client(&self, endpoint: &str) -> Result<EtcdClient, EtcdError> {
         let mut client = self.connect(endpoint).await?;
-        let login = self.discovery.borrow().as_ref().map(|d| d.login.clone());
-        if let Some(login) = login.flatten() {
+        if let Some(login) = self.login() {
             client.authenticate(&login.name, &login.password).await?;
         }
         Ok(client)

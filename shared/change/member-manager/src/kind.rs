@@ -3,12 +3,15 @@
 //! The interface that selects and opens a [`MemberManager`] for the target, which is the member that
 //! an operation works on.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use base::error::ShownError;
-use cluster::access::{DiscoveredNode, Settings};
+use cluster::access::{DiscoveredNode, Settings, kube_options};
 use diagnosis::rules::member_health;
 use diagnosis::view::Target;
 use etcd_api::Endpoint;
+use kubernetes::KubeTarget;
 use model::{ListedMember, MemberObservation, Observation, ProcessObservation};
 use planner::Refusal;
 
@@ -71,6 +74,21 @@ impl NodeRequest<'_> {
         let best = nodes.pop()?;
         let is_ambiguous = nodes.iter().any(|other| other.machine.is_ok());
         (!is_ambiguous).then_some(best)
+    }
+
+    /// Logs in to the API server through which the members were found.
+    pub(crate) async fn kubernetes_api(&self) -> Result<Arc<KubeTarget>, ShownError> {
+        let api = KubeTarget::load(&kube_options(self.settings)).await?;
+        let observed = self.observation.kubernetes.as_ref();
+        if let Some(observed) = observed.filter(|observed| observed.server != api.server) {
+            // Two clusters can have the same node names and addresses.
+            return Err(ShownError::failed(format!(
+                "the members were checked through {}, and the kubeconfig leads to {} now",
+                observed.server, api.server
+            ))
+            .with_hint("someone has changed its current context: name the one that you mean with `--context`"));
+        }
+        Ok(Arc::new(api))
     }
 
     pub fn listed_member(&self) -> Option<(&ListedMember, &MemberObservation)> {

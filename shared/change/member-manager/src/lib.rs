@@ -27,6 +27,7 @@ pub mod quota;
 mod runtime;
 mod service;
 mod settings_text;
+mod stateful_set;
 mod static_pod;
 mod transport;
 mod unsupported;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The interface through which operations control a member, whether it runs in Docker, in a static
+//! The interface through which operations control a member, whether it runs in Docker, in a
 //! pod or as a systemd service.
 //!
 //! A *definition* is the container, manifest or unit that runs the member. A `stamp` is the timestamp
@@ -130,6 +130,12 @@ pub trait MemberManager {
     /// Unlocks the database and writes the new definition. The old definition is kept.
     async fn write_join_settings(&self, join: &JoinSettings, stamp: &str) -> Result<(), NodeError>;
 
+    /// With [`NodeView::joins_separately`], runs the temporary etcd until this future is dropped. It returns at once
+    /// if none is needed.
+    async fn run_joining_etcd(&self, _: &JoinSettings) -> Result<(), NodeError> {
+        Ok(())
+    }
+
     /// Starts the process with the saved restart policy.
     async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError>;
 
@@ -188,7 +194,7 @@ pub trait MemberManager {
         }
     }
 
-    /// For a member in a plain container: a container with the same image and data, but no network.
+    /// A container with the image and the data of the member. Outside a pod, it has no network.
     async fn helper_container(&self) -> Result<Option<Arc<dyn Machine>>, NodeError> {
         Ok(None)
     }

@@ -64,6 +64,12 @@ pub struct NodeView {
     pub record: Option<RunRecord>,
     /// Whether the process adds its own member entry when it starts, as RKE2 and k3s do.
     pub joins_itself: bool,
+    /// Whether the definition stays as it is, and a temporary etcd receives the data.
+    #[serde(skip)]
+    pub joins_separately: bool,
+    /// What a started member still waits for. An etcd that answers meanwhile will be stopped again.
+    #[serde(skip)]
+    pub pending_start: Option<String>,
     /// The API server in a static pod on this node, if it uses only this member.
     pub dependent_api_server: Option<std::net::SocketAddr>,
     /// Notes that the user should read before agreeing to the plan.
@@ -107,6 +113,9 @@ pub struct DataView {
     pub data_dir: String,
     /// A separate `--wal-dir`, as the process sees it.
     pub wal_dir: Option<String>,
+    /// See [`DataPaths::nested_in`](crate::DataPaths::nested_in).
+    #[serde(skip)]
+    pub nested_in: Option<&'static str>,
     /// The node's paths of the directories to set aside.
     pub paths_on_node: Vec<String>,
     /// Whether the data directory holds `member` (`etcd` on RKE2 and k3s). Assumed if `in_container_layer`.
@@ -256,6 +265,15 @@ impl DataView {
 }
 
 impl NodeView {
+    pub fn paths(&self) -> crate::DataPaths {
+        crate::DataPaths {
+            data_dir: self.data.data_dir.clone(),
+            wal_dir: self.data.wal_dir.clone(),
+            nested_in: self.data.nested_in,
+            ..crate::DataPaths::from_config(&self.settings, /* working_dir */ "/")
+        }
+    }
+
     /// The ID of the cluster that these settings would create with `--initial-cluster-state=new`.
     pub fn bootstrap_cluster_id(&self) -> Option<ClusterId> {
         bootstrap_ids(&self.settings).map(|ids| ids.cluster)

@@ -64,7 +64,7 @@ pub fn open_request<'a>(
 }
 
 /// Opens the member's node. Returns `None` if the user's access flags give no way to manage its process.
-/// A privileged helper pod is only started with `may_use_pod`.
+/// A privileged helper pod or an ephemeral container is only started with `may_use_pod`.
 pub async fn try_open(
     context: &Context,
     request: &NodeRequest<'_>,
@@ -85,7 +85,7 @@ pub async fn try_open(
     Ok(Some(ReachedNode { manager, machine }))
 }
 
-/// Like [`try_open`] without a helper pod, but refuses if the node is not reached.
+/// Like [`try_open`] without a privileged pod, but refuses if the node is not reached.
 pub async fn open(
     context: &Context,
     view: &ClusterView<'_>,
@@ -99,8 +99,16 @@ pub async fn open(
         process,
     };
     let request = open_request(context, view.observation, &resolved);
-    if let Some(node) = try_open(context, &request, /* may_use_pod */ false).await? {
+    let may_use_pod = view.observation.stateful_set().is_some();
+    if let Some(node) = try_open(context, &request, may_use_pod).await? {
         return Ok(node);
+    }
+    if let Some(refusal) = member_manager::KINDS
+        .iter()
+        .filter(|_| may_use_pod)
+        .find_map(|it| it.missing_process_refusal(&request))
+    {
+        return engine::refuse(refusal);
     }
     let sentence = format!(
         "no Docker container, kubeadm pod or systemd service of {} was reached",

@@ -89,7 +89,7 @@ impl ClusterView<'_> {
     pub fn activity(&self, member: &MemberView<'_>) -> Activity {
         // A kubelet starts the pod again for as long as it has the manifest.
         let process = member.observed.process.as_ref();
-        let has_supervisor = process.is_some_and(|it| it.is_kubelet_managed() && !it.has_stopped_manifest())
+        let has_supervisor = process.is_some_and(|it| it.is_kubelet_managed() && !it.has_stopped_manifest() && it.replica().is_none_or(|it| it.control != model::PodControl::Stopped))
 // Docker starts its containers when it starts.
 || (process.is_some_and(|it| it.kind == ProcessKind::DockerContainer) && member.start_break().is_some_and(|found| found.fault == model::StartFault::RuntimeDown));
         match member.process_state() {
@@ -121,6 +121,7 @@ impl ClusterView<'_> {
         let is_manageable = (process.kind == ProcessKind::DockerContainer
             && !process.is_kubelet_managed())
             || process.has_kubeadm_manifest()
+            || (distribution == Some(Distribution::StatefulSet) && process.node.is_some())
             || (self.is_plain_service(member)
                 && (is_unit_understood || member.start_break().is_some()))
             || (distribution.is_some_and(Distribution::joins_automatically)

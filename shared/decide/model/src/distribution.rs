@@ -19,8 +19,11 @@ pub enum Distribution {
     OpenShift,
     Kops,
     Talos,
-    /// An operator or a StatefulSet.
+    /// An operator, or a StatefulSet that the plugins do not change.
     Operator,
+    /// Released versions report every StatefulSet as `operator`.
+    #[serde(rename = "operator", skip_deserializing)]
+    StatefulSet,
 }
 
 impl Distribution {
@@ -53,6 +56,7 @@ impl Distribution {
             Self::Etcdadm => "etcdadm",
             Self::Kops => "kops",
             Self::Talos => "Talos",
+            Self::StatefulSet => "a StatefulSet",
             Self::Operator => "an operator or StatefulSet",
         }
     }

@@ -19,6 +19,7 @@ mod process;
 mod raft;
 pub mod releases;
 mod start_chain;
+mod stateful_set;
 mod storage;
 mod tls;
 pub mod url;
@@ -60,6 +61,7 @@ pub use process::{
 };
 pub use raft::{EMPTY_REVISION, REVISION_BUMP, quorum_size};
 pub use start_chain::{Basis, Break, DataHome, Link, OtherData, Setting, StartChain, StartFault};
+pub use stateful_set::{Exclusion, PodControl, ReplicaFacts, StatefulSetFacts};
 pub use storage::{
     DiskEntry, FileAccess, FileSystem, LogContent, Ownership, StorageFacts, StoredRaftState,
     WalIdentity,

@@ -38,6 +38,8 @@ pub struct EtcdDeploymentSummary {
     pub static_pods: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub distribution: Option<Distribution>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stateful_set: Option<crate::StatefulSetFacts>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -191,6 +191,12 @@ impl Observation {
     /// Where the cluster runs, if its URLs are private. etcd derives ids from URLs, so every copy of such a setup
     /// has the same ids, and only this tells them apart.
     pub fn site(&self) -> Option<String> {
+        if let Some((set, api)) = self.stateful_set().zip(self.kubernetes.as_ref()) {
+            return Some(format!(
+                "StatefulSet {}/{} at {}",
+                set.namespace, set.name, api.server
+            ));
+        }
         self.members
             .iter()
             .filter(|it| it.listed.is_some() || self.list_source == ListSource::None)

@@ -24,6 +24,11 @@ pub struct PodFacts {
     /// The pod's recent events, the newest last.
     #[serde(default)]
     pub events: Vec<PodEvent>,
+    /// The settings whose values could not be resolved. They are missing from the process's configuration.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknown_settings: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replica: Option<crate::ReplicaFacts>,
 }
 
 /// The end of a container's run.

@@ -222,12 +222,18 @@ refusals! {
     NotOursToChange "not-ours-to-change":
         "an operator, a distribution or a service manager controls the member",
         "It would overwrite or undo the changes.";
+    RolloutUnfinished "rollout-unfinished":
+        "the StatefulSet has an unfinished rollout",
+        "Once the repaired pod is ready, the controller restarts the next one, which could cost the quorum.";
+    AddressUnpublished "address-unpublished":
+        "the headless Service does not publish pods that are not ready",
+        "The other members could not resolve the name of a member while it joins.";
     NoRight "no-right":
-        "your account may not create the helper pod",
-        "The helper pod is needed to access files on the node.";
+        "your account lacks a Kubernetes permission",
+        "A helper pod or an ephemeral container is needed to access the member's files.";
     NotAdmitted "not-admitted":
-        "an admission controller rejected the helper pod",
-        "The helper pod is needed to access files on the node.";
+        "an admission controller rejected the helper or the change to a pod",
+        "Both are needed to stop the member and to access its files.";
     AlwaysPullImages "always-pull-images":
         "AlwaysPullImages would make the node pull the helper image",
         "Only images that you name are pulled.";

@@ -39,7 +39,7 @@ pub use diagnosis::{
 };
 pub use error::{LogError, MAX_MEMBERS};
 pub use explain::{catalogue_markdown, explain, explain_list, wrap};
-pub use line::{Format, Level, LogLine, Wrapper, redact_setting, sanitize};
+pub use line::{Format, Level, LogLine, Wrapper, is_secret_setting, redact_setting, sanitize};
 pub use matching::{Pattern, PatternError};
 pub use saved::{BlockFilter, LogFile, MemberLog, SavedLogs, Section};
 pub use scan::{

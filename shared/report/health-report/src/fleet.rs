@@ -20,18 +20,30 @@ const SCHEMA: &str = "kubectl-etcd/fleet/v1";
 
 /// The results of all contexts, worst first.
 #[derive(Debug)]
-pub struct FleetReport(Vec<ContextReport>);
+pub struct FleetReport {
+    reports: Vec<ContextReport>,
+    noun: &'static str,
+}
 
 impl FleetReport {
     /// Sorts the results by verdict, then by name.
     pub fn new(mut reports: Vec<ContextReport>) -> Self {
         reports.sort_by(|a, b| (a.rank(), &a.context).cmp(&(b.rank(), &b.context)));
-        Self(reports)
+        Self {
+            reports,
+            noun: "context",
+        }
+    }
+
+    /// Sets what the text calls an entry.
+    #[must_use]
+    pub fn of(self, noun: &'static str) -> Self {
+        Self { noun, ..self }
     }
 
     /// The verdicts, worst first. A managed control plane has none.
     pub fn verdicts(&self) -> impl Iterator<Item = Verdict> {
-        self.0.iter().filter_map(ContextReport::verdict)
+        self.reports.iter().filter_map(ContextReport::verdict)
     }
 
     /// Formats the report. A format that only suits one cluster, such as `name`, falls back to the table.
@@ -39,7 +51,7 @@ impl FleetReport {
         match options.format {
             OutputFormat::Json => pretty_json(&self.document()),
             OutputFormat::Yaml => serde_saphyr::to_string(&self.document()).unwrap_or_default(),
-            OutputFormat::Prometheus => metrics::encode(&self.0),
+            OutputFormat::Prometheus => metrics::encode(&self.reports),
             _ if options.plain => self.plain_text(!options.no_headers),
             _ => self.table(options),
         }
@@ -47,26 +59,37 @@ impl FleetReport {
 
     fn summary(&self) -> String {
         // The reports are sorted, so those with the same verdict are adjacent.
-        let groups = self.0.chunk_by(|a, b| a.rank() == b.rank());
+        let groups = self.reports.chunk_by(|a, b| a.rank() == b.rank());
         let counts: Vec<_> = groups
             .map(|group| format!("{} {}", group.len(), group[0].verdict_name()))
             .collect();
-        let total = pluralize(self.0.len() as u64, "context");
+        let total = pluralize(self.reports.len() as u64, self.noun);
         format!("{total}: {}", counts.join(", "))
     }
 
     /// Renders one row for each context, then the failed checks and the summary.
     fn table(&self, options: ReportOptions) -> String {
         let wide = options.is_wide();
-        let rows: Vec<_> = self.0.iter().map(|report| report.row(wide)).collect();
+        let rows: Vec<_> = self.reports.iter().map(|report| report.row(wide)).collect();
         if options.no_headers {
             return table(None, &rows);
         }
-        let mut headers = vec!["CONTEXT", "VERDICT", "HEALTHY", "TOP FINDING", "DETAILS"];
+        let noun = self.noun.to_uppercase();
+        let mut headers = vec![
+            noun.as_str(),
+            "VERDICT",
+            "HEALTHY",
+            "TOP FINDING",
+            "DETAILS",
+        ];
         headers.extend(wide.then_some("SUMMARY"));
         let mut out = table(Some(&headers), &rows);
         // The wide table already shows each error in its SUMMARY column.
-        let failed = Vec::from_iter(self.0.iter().filter(|it| !wide && it.error().is_some()));
+        let failed = Vec::from_iter(
+            self.reports
+                .iter()
+                .filter(|it| !wide && it.error().is_some()),
+        );
         if !failed.is_empty() {
             out.push_str("\nNot checked:\n");
         }
@@ -85,10 +108,11 @@ impl FleetReport {
         if with_summary {
             let _ = writeln!(out, "{}.", self.summary());
         }
-        for report in &self.0 {
+        for report in &self.reports {
             let (context, summary) = (one_line(&report.context), one_line(report.summary()));
             let verdict = report.verdict_name();
-            let _ = writeln!(out, "Context {context}: {verdict}; {summary}.");
+            let noun = self.noun[..1].to_uppercase() + &self.noun[1..];
+            let _ = writeln!(out, "{noun} {context}: {verdict}; {summary}.");
             if let Some(id) = report.top_finding_id() {
                 let command = with_invoked_names(&report.command);
                 let _ = writeln!(out, "Top finding: {id}.\nCommand: {command}");
@@ -98,7 +122,7 @@ impl FleetReport {
     }
 
     fn document(&self) -> Document<'_> {
-        let entries = self.0.iter().map(|report| Entry {
+        let entries = self.reports.iter().map(|report| Entry {
             context: &report.context,
             verdict: report.verdict_name(),
             summary: report.summary(),
@@ -112,7 +136,7 @@ impl FleetReport {
             }),
             report: report.assessment(),
         });
-        let worst = self.0.first();
+        let worst = self.reports.first();
         Document {
             schema: SCHEMA,
             verdict: worst.map_or("unknown", ContextReport::verdict_name),

@@ -3,6 +3,7 @@
 //! Finds where a cluster runs etcd. `observe` lists the API objects, and each file in `source`
 //! recognises one kind of deployment in them. `docs/guides/access.md` lists the deployments.
 
+mod hosted;
 mod node_names;
 mod observe;
 mod source;
@@ -10,5 +11,6 @@ mod sources;
 #[cfg(test)]
 mod tests;
 
+pub use hosted::{hosted_clusters, hosted_clusters_for_completion};
 pub use node_names::etcd_node_names;
-pub use observe::{ApiDiscovery, observe};
+pub use observe::{ApiDiscovery, Selection, observe};

@@ -13,7 +13,9 @@ use model::{EtcdDeploymentSummary, KubernetesObservation};
 use super::source::external::api_servers;
 use super::source::none::managed_by;
 use super::sources::discover;
+use crate::model::replica::stateful_set_name;
 use crate::model::{ApiObjects, EtcdDeployment, Placement};
+use crate::stateful_set;
 use crate::{KubeError, KubeTarget};
 
 /// The namespaces and label selectors of a cluster's own etcd and API server pods.
@@ -44,16 +46,48 @@ pub struct ApiDiscovery {
     pub architectures: BTreeMap<String, String>,
     /// Maps each node's name to an image that it has.
     pub images: BTreeMap<String, String>,
+    pub credentials: stateful_set::Credentials,
+}
+
+/// Which etcd the user means. The default is that of the control plane.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Selection {
+    pub namespace: Option<String>,
+    pub stateful_set: Option<String>,
+}
+
+impl Selection {
+    /// Naming kube-system alone still means the cluster's own etcd, which may run outside any pod.
+    pub fn is_hosted(&self) -> bool {
+        self.stateful_set.is_some()
+            || self
+                .namespace
+                .as_deref()
+                .is_some_and(|it| !["kube-system", "openshift-etcd"].contains(&it))
+    }
 }
 
 /// Queries the server version, the nodes and the pods, and finds etcd in them. With a namespace, only
 /// its pods are considered.
 pub async fn observe(
     target: &KubeTarget,
-    namespace: Option<&str>,
+    selection: &Selection,
 ) -> Result<ApiDiscovery, KubeError> {
+    let namespace = selection.namespace.as_deref();
     let mut notes = Vec::new();
     let mut objects = list_objects(target, namespace, &mut notes).await?;
+    objects.of_one_namespace = selection.is_hosted();
+    if let Some(name) = &selection.stateful_set {
+        objects
+            .pods
+            .retain(|pod| stateful_set_name(pod) == Some(name));
+        notes.extend(
+            objects
+                .pods
+                .is_empty()
+                .then(|| format!("StatefulSet {name:?} has no pods there")),
+        );
+    }
     let mut discovery = discover(&objects);
     // `discover` reports the source "none" if it recognises no etcd. That result still has
     // endpoints if it assumes that etcd runs on the control-plane nodes.
@@ -78,6 +112,35 @@ pub async fn observe(
             discovery = discover(&objects);
         }
     }
+    let (mut facts, mut credentials) = (None, stateful_set::Credentials::default());
+    if let Some(found) = discovery.as_ref().filter(|it| it.source == "pods") {
+        let is_member = |pod: &&Pod| {
+            found.deployment.pods.iter().any(|it| {
+                Some(&it.name) == pod.metadata.name.as_ref()
+                    && Some(&it.namespace) == pod.metadata.namespace.as_ref()
+            })
+        };
+        let pods = Vec::from_iter(objects.pods.iter().filter(is_member).cloned());
+        (objects.references, credentials) =
+            Box::pin(stateful_set::read_references(target, &pods, &mut notes)).await;
+        discovery = discover(&objects);
+        if let Some(found) = &mut discovery {
+            facts = Box::pin(stateful_set::describe(
+                target,
+                selection,
+                &pods,
+                &mut found.deployment,
+            ))
+            .await;
+            found.nodes.retain(|node| {
+                found
+                    .deployment
+                    .pods
+                    .iter()
+                    .any(|pod| pod.node.as_ref() == Some(&node.name))
+            });
+        }
+    }
     let architectures = objects.nodes.iter().filter_map(architecture).collect();
     let (source, etcd, nodes) = match discovery {
         Some(discovery) => (discovery.source, discovery.deployment, discovery.nodes),
@@ -100,12 +163,14 @@ pub async fn observe(
                 what: etcd.description.clone(),
                 distribution: etcd.distribution,
                 static_pods: etcd.placement == Placement::StaticPods,
+                stateful_set: facts,
             }),
             nodes,
             notes,
         },
         etcd,
         architectures,
+        credentials,
         images: objects.nodes.iter().filter_map(smallest_image).collect(),
     })
 }
@@ -126,8 +191,7 @@ async fn list_objects(
 
     let mut objects = ApiObjects {
         version: version.map(|v| v.git_version).unwrap_or_default(),
-        // Naming kube-system still means the cluster's own etcd, which may run outside any pod.
-        of_one_namespace: namespace.is_some_and(|name| name != "kube-system"),
+
         ..ApiObjects::default()
     };
     match (nodes, &pods) {
@@ -204,7 +268,7 @@ async fn candidate_pods(
 }
 
 /// Lists the etcd pods of operators and charts in all namespaces. If it finds none, it notes the first error.
-async fn application_pods(target: &KubeTarget, notes: &mut Vec<String>) -> Vec<Pod> {
+pub(super) async fn application_pods(target: &KubeTarget, notes: &mut Vec<String>) -> Vec<Pod> {
     let requests = APPLICATION_SELECTORS.iter().map(|labels| async move {
         let pods: Api<Pod> = Api::all(target.client.clone());
         pods.list(&ListParams::default().labels(labels)).await

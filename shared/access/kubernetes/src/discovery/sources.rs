@@ -41,7 +41,15 @@ pub struct Discovery {
 pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
     for &(source, default_distribution, find) in SOURCES {
         // If the user named a namespace, the etcd on the nodes is not the target.
-        if objects.of_one_namespace && matches!(source, "talos" | "node-role") {
+        let has_replicas = || {
+            objects
+                .pods
+                .iter()
+                .any(|pod| crate::etcd_pod(pod).is_some_and(|it| it.process.replica().is_some()))
+        };
+        if objects.of_one_namespace
+            && (matches!(source, "talos" | "node-role") || source != "pods" && has_replicas())
+        {
             continue;
         }
         let Some(mut deployment) = find(objects) else {

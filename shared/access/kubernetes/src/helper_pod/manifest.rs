@@ -15,7 +15,7 @@ pub(super) const MANAGED_BY_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by
 pub(super) const RUN_LABEL: &str = "kubectl-etcd/run";
 
 /// Where a helper pod runs, the helper's arguments, and what it can access on its node.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HelperPodSpec {
     pub namespace: String,
     pub name: String,
@@ -132,6 +132,42 @@ pub fn pod(spec: &HelperPodSpec) -> Value {
     if let Some(seconds) = spec.deadline_seconds {
         pod["spec"]["activeDeadlineSeconds"] = json!(seconds);
     }
+    pod
+}
+
+/// Builds an unprivileged pod with the user and one volume of another, given that pod's `spec` and container.
+pub fn pod_beside(
+    spec: &HelperPodSpec,
+    other: &Value,
+    container: &Value,
+    volume: &Value,
+    path: &str,
+) -> Value {
+    let mut pod = pod(spec);
+    let own = &mut pod["spec"];
+    for field in [
+        "securityContext",
+        "serviceAccountName",
+        "imagePullSecrets",
+        "hostNetwork",
+        "priorityClassName",
+    ] {
+        own[field] = other[field].clone();
+    }
+    // With `fsGroup`, the kubelet would change the modes of files that are in use.
+    if let Some(group) = own["securityContext"]
+        .as_object_mut()
+        .and_then(|it| it.remove("fsGroup"))
+    {
+        own["securityContext"]["supplementalGroups"] = json!([group]);
+    }
+    own["volumes"] = json!([own["volumes"][0], volume]);
+    let helper = &mut own["containers"][0];
+    helper["securityContext"] = container["securityContext"].clone();
+    helper["volumeMounts"] =
+        json!([helper["volumeMounts"][0], {"name": volume["name"], "mountPath": path}]);
+    // A quota can demand these, and a full node rejects any larger request.
+    helper["resources"] = json!({"requests": {"cpu": "0", "memory": "0"}, "limits": {"cpu": "200m", "memory": "64Mi"}});
     pod
 }
 

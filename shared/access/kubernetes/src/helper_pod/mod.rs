@@ -5,7 +5,7 @@
 
 mod cleanup_list;
 mod error;
-mod manifest;
+pub(crate) mod manifest;
 mod pod;
 mod removal;
 mod retry;

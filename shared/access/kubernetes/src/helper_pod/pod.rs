@@ -44,6 +44,15 @@ impl HelperPod {
         spec: &HelperPodSpec,
         program: &[u8],
     ) -> Result<Self, HelperPodError> {
+        Self::start_with(target, spec, &manifest::pod(spec), program).await
+    }
+
+    pub(crate) async fn start_with(
+        target: &Arc<KubeTarget>,
+        spec: &HelperPodSpec,
+        pod_manifest: &Value,
+        program: &[u8],
+    ) -> Result<Self, HelperPodError> {
         let helper = Self {
             target: Arc::clone(target),
             namespace: spec.namespace.clone(),
@@ -60,10 +69,10 @@ impl HelperPod {
             Some(_) => remove(target, &spec.namespace, &spec.name, &spec.node).await?,
             None => {}
         }
-        let pod_manifest = manifest::pod(spec);
-        helper.dry_run(spec, &pod_manifest).await?;
+
+        helper.dry_run(spec, pod_manifest).await?;
         cleanup_list::register(target, &spec.namespace, &spec.name, &spec.node);
-        let started = helper.create(spec, &pod_manifest, program).await;
+        let started = helper.create(spec, pod_manifest, program).await;
         if started.is_err() {
             // The original error is more useful than an error from the cleanup.
             let _ = helper.remove().await;

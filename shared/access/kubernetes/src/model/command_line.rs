@@ -6,23 +6,56 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{Container, Pod};
 
-/// Returns the container's variables that have a literal value or refer to a field of the pod.
-pub(super) fn environment(pod: &Pod, container: &Container) -> BTreeMap<String, String> {
+use super::references::{References, Source};
+
+/// Returns the container's variables, as the kubelet resolves them. An unknown value is a reference to itself, so
+/// that [`is_resolved`] also rejects every value that is built from it.
+pub(crate) fn environment(
+    pod: &Pod,
+    container: &Container,
+    references: &References,
+) -> BTreeMap<String, String> {
     let mut variables = BTreeMap::new();
+    for from in container.env_from.iter().flatten() {
+        let values = Source::of_variables(from).and_then(|it| references.0.get(&it));
+        let prefix = from.prefix.as_deref().unwrap_or_default();
+        variables.extend(
+            values
+                .into_iter()
+                .flatten()
+                .map(|(name, value)| (format!("{prefix}{name}"), value.clone())),
+        );
+    }
     for variable in container.env.iter().flatten() {
-        let value = match (&variable.value, &variable.value_from) {
-            (Some(value), _) => Some(expand_variables(value, &variables)),
-            (None, Some(source)) => source
-                .field_ref
-                .as_ref()
-                .and_then(|field| field_of(pod, &field.field_path)),
-            (None, None) => Some(String::new()),
+        let value = match &variable.value_from {
+            None => Some(expand_variables(
+                variable.value.as_deref().unwrap_or_default(),
+                &variables,
+                Expander::Kubelet,
+            )),
+            Some(from) => match Source::of_variable(from)
+                .and_then(|(source, key)| Some(references.0.get(&source)?.get(&key)))
+            {
+                // The key is optional, or else the container does not start.
+                Some(None) => continue,
+                Some(value) => value.cloned(),
+                None => from
+                    .field_ref
+                    .as_ref()
+                    .and_then(|field| field_of(pod, &field.field_path)),
+            },
         };
-        if let Some(value) = value {
-            variables.insert(variable.name.clone(), value);
-        }
+        variables.insert(
+            variable.name.clone(),
+            value.unwrap_or_else(|| format!("$({})", variable.name)),
+        );
     }
     variables
+}
+
+/// Whether no variable or command is left in the value of a setting.
+pub(super) fn is_resolved(value: &str) -> bool {
+    !value.contains(['$', '`'])
 }
 
 fn field_of(pod: &Pod, path: &str) -> Option<String> {
@@ -33,12 +66,26 @@ fn field_of(pod: &Pod, path: &str) -> Option<String> {
         "spec.nodeName" => pod.spec.as_ref()?.node_name.clone(),
         "status.podIP" => status?.pod_ip.clone(),
         "status.hostIP" => status?.host_ip.clone(),
-        _ => None,
+        "metadata.uid" => pod.metadata.uid.clone(),
+        "spec.serviceAccountName" => pod.spec.as_ref()?.service_account_name.clone(),
+        _ => {
+            let (map, key) = match path.strip_suffix("']")?.split_once("['")? {
+                ("metadata.labels", key) => (&pod.metadata.labels, key),
+                ("metadata.annotations", key) => (&pod.metadata.annotations, key),
+                _ => return None,
+            };
+            Some(
+                map.as_ref()
+                    .and_then(|it| it.get(key))
+                    .cloned()
+                    .unwrap_or_default(),
+            )
+        }
     }
 }
 
 /// Returns etcd's command line. If the container runs a script, it extracts the `etcd` command and adds
-/// the script's `ETCD_…` assignments to `environment`.
+/// the script's assignments to `environment`.
 pub(super) fn etcd_arguments(
     container: &Container,
     environment: &mut BTreeMap<String, String>,
@@ -52,7 +99,7 @@ pub(super) fn etcd_arguments(
     let Some(script) = script else {
         return full_command
             .iter()
-            .map(|word| expand_variables(word, environment))
+            .map(|word| expand_variables(word, environment, Expander::Kubelet))
             .collect();
     };
     // This only approximates shell syntax.
@@ -63,10 +110,16 @@ pub(super) fn etcd_arguments(
         .collect();
     for word in &words {
         if let Some((name, value)) = word.split_once('=')
-            && name.starts_with("ETCD_")
+            && name
+                .chars()
+                .all(|c| c.is_ascii_uppercase() || c.is_ascii_digit() || c == '_')
             && !value.contains("$(")
         {
-            let value = expand_variables(value.trim_matches(['"', '\'', ';']), environment);
+            let value = expand_variables(
+                value.trim_matches(['"', '\'', ';']),
+                environment,
+                Expander::Shell,
+            );
             environment.insert(name.to_owned(), value);
         }
     }
@@ -85,20 +138,33 @@ pub(super) fn etcd_arguments(
         .take_while(|word| start.is_none() || !matches!(**word, "||" | "&&" | "|" | "&" | ";"))
         // The closing quote of `--flag="value"` was trimmed above.
         .map(|word| word.replacen("=\"", "=", 1).replacen("='", "=", 1))
-        .map(|word| expand_variables(&word, environment))
+        .map(|word| expand_variables(&word, environment, Expander::Shell))
         .collect()
 }
 
-/// Expands Kubernetes' `$(NAME)` and the shell's `${NAME}`. Unknown variables are left unchanged.
-fn expand_variables(text: &str, variables: &BTreeMap<String, String>) -> String {
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Expander {
+    /// Expands `$(NAME)`, and turns `$$` into `$`.
+    Kubelet,
+    /// Also expands `${NAME}`.
+    Shell,
+}
+
+/// Leaves unknown variables unchanged.
+pub(super) fn expand_variables(
+    text: &str,
+    variables: &BTreeMap<String, String>,
+    expander: Expander,
+) -> String {
     let mut result = String::new();
     let mut rest = text;
     while let Some((before, after)) = rest.split_once('$') {
         let enclosed = |open: char, close: char| after.strip_prefix(open)?.split_once(close);
-        let reference = enclosed('(', ')').or_else(|| enclosed('{', '}'));
+        let reference = enclosed('(', ')')
+            .or_else(|| enclosed('{', '}').filter(|_| expander == Expander::Shell));
         let known = reference.and_then(|(name, tail)| Some((variables.get(name)?.as_str(), tail)));
         // Without a known variable, keep the `$` and continue right after it.
-        let (value, tail) = known.unwrap_or(("$", after));
+        let (value, tail) = known.unwrap_or(("$", after.strip_prefix('$').unwrap_or(after)));
         result.extend([before, value]);
         rest = tail;
     }
@@ -113,9 +179,16 @@ mod tests {
     #[test]
     fn both_spellings_of_a_variable_are_replaced() {
         let variables = BTreeMap::from([("A".to_owned(), "1".to_owned())]);
-        assert_eq!(expand_variables("x$(A)y${A}", &variables), "x1y1");
         assert_eq!(
-            expand_variables("$A $(B) ${B}$", &variables),
+            expand_variables("x$(A)y${A}", &variables, Expander::Shell),
+            "x1y1"
+        );
+        assert_eq!(
+            expand_variables("$(A) ${A} $$(A)", &variables, Expander::Kubelet),
+            "1 ${A} $(A)"
+        );
+        assert_eq!(
+            expand_variables("$A $(B) ${B}$", &variables, Expander::Shell),
             "$A $(B) ${B}$"
         );
     }

@@ -2,15 +2,19 @@
 
 //! Extracts the facts about etcd from Pod and Node objects, without I/O.
 
-mod command_line;
+pub(crate) mod command_line;
 mod discovered;
 mod nodes;
 pub(crate) mod objects;
 pub(crate) mod pod;
 mod pod_yaml;
+pub(crate) mod references;
+pub(crate) mod replica;
 
 pub use discovered::{EtcdDeployment, Placement};
 pub(crate) use nodes::{host_addresses, node_observation};
 pub(crate) use objects::ApiObjects;
 pub use pod::{EtcdPod, etcd_pod};
 pub use pod_yaml::pod_from_yaml;
+pub use references::References;
+pub use replica::{Launcher, Mount};

@@ -16,6 +16,8 @@ pub struct ApiObjects {
     pub pods: Vec<Pod>,
     /// Whether the pods come from a namespace that the user named.
     pub of_one_namespace: bool,
+    #[serde(skip)]
+    pub references: super::References,
 }
 
 impl ApiObjects {

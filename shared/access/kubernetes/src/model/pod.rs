@@ -12,6 +12,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use model::{EtcdConfig, PodFacts, ProcessKind, ProcessObservation, ProcessState, Termination};
 
 use super::command_line;
+use super::references::{References, Source};
+use super::replica::{self, Launcher, Mount};
 use crate::pods::ContainerRef;
 
 /// The annotation that the kubelet puts on the mirror of a static pod.
@@ -35,6 +37,8 @@ pub struct EtcdPod {
     pub environment: BTreeMap<String, String>,
     /// The client URLs in kubeadm's annotation.
     pub annotated_client_urls: Vec<String>,
+    pub launcher: Launcher,
+    pub mounts: Vec<Mount>,
 }
 
 impl EtcdPod {
@@ -76,7 +80,11 @@ impl EtcdPod {
     /// Returns the hosts that the member advertises, and the addresses of its pod and node.
     pub fn hosts(&self) -> Vec<String> {
         let config = &self.process.config;
-        let flags = ["advertise-client-urls", "listen-client-urls"];
+        let flags = [
+            "advertise-client-urls",
+            "listen-client-urls",
+            "initial-advertise-peer-urls",
+        ];
         let urls = flags
             .iter()
             .filter_map(|flag| config.get(flag))
@@ -102,10 +110,20 @@ impl EtcdPod {
 
 /// Finds a pod's etcd container by name or command, and describes it. `None` if there is none.
 pub fn etcd_pod(pod: &Pod) -> Option<EtcdPod> {
-    let spec = pod.spec.as_ref()?;
-    let by_name = spec.containers.iter().find(|c| c.name == "etcd");
-    let container = by_name.or_else(|| spec.containers.iter().find(|c| runs_etcd(c)))?;
-    etcd_pod_with_container(pod, container)
+    resolved_pod(pod, &References::default())
+}
+
+/// Like [`etcd_pod`], with the values of the ConfigMaps and Secrets that the pod names.
+pub(crate) fn resolved_pod(pod: &Pod, references: &References) -> Option<EtcdPod> {
+    etcd_pod_with_container(pod, etcd_container(pod)?, references)
+}
+
+pub(crate) fn etcd_container(pod: &Pod) -> Option<&Container> {
+    let mut containers = pod.spec.as_ref()?.containers.iter();
+    containers
+        .clone()
+        .find(|c| c.name == "etcd")
+        .or_else(|| containers.find(|c| runs_etcd(c)))
 }
 
 fn limits(container: &Container) -> Vec<model::ConfiguredLimit> {
@@ -135,18 +153,55 @@ fn limits(container: &Container) -> Vec<model::ConfiguredLimit> {
 }
 
 /// Describes the etcd that runs in `container`. Returns `None` if the pod has no spec.
-pub(crate) fn etcd_pod_with_container(pod: &Pod, container: &Container) -> Option<EtcdPod> {
+pub(crate) fn etcd_pod_with_container(
+    pod: &Pod,
+    container: &Container,
+    references: &References,
+) -> Option<EtcdPod> {
     let spec = pod.spec.as_ref()?;
-    let mut environment = command_line::environment(pod, container);
+    let mut environment = command_line::environment(pod, container, references);
+    let mounts = replica::mounts(pod, container, &environment);
+    if let Some(name) = spec
+        .hostname
+        .as_ref()
+        .filter(|_| spec.host_network != Some(true))
+    {
+        environment
+            .entry("HOSTNAME".to_owned())
+            .or_insert_with(|| name.clone());
+    }
     let words = command_line::etcd_arguments(container, &mut environment);
     let pairs: Vec<String> = environment
         .iter()
         .map(|(name, value)| format!("{name}={value}"))
         .collect();
-    let config = EtcdConfig::from_command(
+    let mut config = EtcdConfig::from_command(
         words.iter().map(String::as_str),
         pairs.iter().map(String::as_str),
     );
+    // Bitnami's variables for the password are not settings of etcd.
+    config.flags.retain(|name, _| !name.contains("password"));
+    let unresolved = config
+        .flags
+        .iter()
+        .filter(|(_, value)| !command_line::is_resolved(value));
+    let mut unknown_settings = Vec::from_iter(unresolved.map(|(name, _)| name.clone()));
+    config
+        .flags
+        .retain(|name, _| !unknown_settings.contains(name));
+    let sources = container
+        .env_from
+        .iter()
+        .flatten()
+        .filter_map(Source::of_variables);
+    unknown_settings.extend(
+        sources
+            .filter(|it| !references.0.contains_key(it))
+            .map(|it| format!("the variables in {it}")),
+    );
+    environment
+        .retain(|name, value| command_line::is_resolved(value) && !name.contains("PASSWORD"));
+    let launcher = Launcher::of(container, &config);
     let status = pod.status.as_ref();
     let etcd_status = status
         .and_then(|s| s.container_statuses.as_ref())
@@ -175,15 +230,20 @@ pub(crate) fn etcd_pod_with_container(pod: &Pod, container: &Container) -> Optio
         error: waiting.and_then(|w| w.message.clone()),
         restart_policy: spec.restart_policy.clone(),
         config,
-        pod: Some(pod_facts(pod, etcd_status)),
+        pod: Some(PodFacts {
+            unknown_settings,
+            ..pod_facts(pod, etcd_status)
+        }),
         setup: model::ProcessSetup {
             limits: limits(container),
             ..Default::default()
         },
         ..ProcessObservation::new(ProcessKind::Pod, format!("{namespace}/{name}"), state)
     };
-    Some(EtcdPod {
+    let mut etcd = EtcdPod {
         process,
+        launcher,
+        mounts,
         container: container.name.clone(),
         node: spec.node_name.clone(),
         host_address: status.and_then(|s| s.host_ip.clone()),
@@ -195,7 +255,11 @@ pub(crate) fn etcd_pod_with_container(pod: &Pod, container: &Container) -> Optio
             .unwrap_or_default(),
         namespace,
         name,
-    })
+    };
+    if replica::stateful_set_name(pod).is_some() {
+        etcd.add_replica_facts(pod, etcd_status);
+    }
+    Some(etcd)
 }
 
 /// Extracts the pod's status. `events` stays empty, because they need a separate request.
@@ -217,7 +281,7 @@ fn pod_facts(pod: &Pod, etcd_status: Option<&ContainerStatus>) -> PodFacts {
             started_at: time(terminated.started_at.as_ref()),
             finished_at: time(terminated.finished_at.as_ref()),
         }),
-        events: Vec::new(),
+        ..PodFacts::default()
     }
 }
 

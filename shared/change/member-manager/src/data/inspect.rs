@@ -30,6 +30,7 @@ impl DataInspection {
         let mut inspection = Self::default();
         inspection.view.data_dir = paths.data_dir.clone();
         inspection.view.wal_dir = paths.wal_dir.clone();
+        inspection.view.nested_in = paths.nested_in;
         inspection
     }
 }

@@ -9,6 +9,7 @@
 //! |---|---|---|
 //! | Plain etcd | `DATA_DIR/member` | `DATA_DIR/member/snap/db` |
 //! | Nested (RKE2, k3s) | `DATA_DIR/etcd` | `DATA_DIR/etcd/member/snap/db` |
+//! | Nested (Bitnami) | `DATA_DIR/data` | `DATA_DIR/data/member/snap/db` |
 
 use etcd_files::contents::Location;
 use model::EtcdConfig;
@@ -42,8 +43,8 @@ pub struct AsideDir {
 pub struct DataPaths {
     /// etcd's `--data-dir` or, in the nested layout, the parent of that.
     pub data_dir: String,
-    /// Whether the files have the nested layout of RKE2 and k3s.
-    pub is_nested: bool,
+    /// In the nested layout, the name of etcd's own data directory.
+    pub nested_in: Option<&'static str>,
     /// `--wal-dir`, unless it is inside `member/`.
     pub wal_dir: Option<String>,
     /// The certificates to read, as pairs such as `("cert-file", "/pki/server.crt")`. Keys are never listed.
@@ -73,21 +74,25 @@ impl DataPaths {
         Self {
             wal_dir: wal.map(absolute).filter(is_separate),
             data_dir,
-            is_nested: false,
+            nested_in: None,
             certificates: certificate_paths(config),
             tls_files: tls_files::required_paths(config),
             aside_dir: None,
         }
     }
 
-    /// The directory that is set aside: `member/`, or with `is_nested` its parent `etcd/`.
+    /// The directory that is set aside: `member/`, or in the nested layout its parent.
     pub fn member_dir(&self) -> String {
-        self.in_data_dir(if self.is_nested { "etcd" } else { "member" })
+        self.in_data_dir(self.nested_in.unwrap_or("member"))
     }
 
     /// Returns the database's path in a member directory, which may have been renamed.
     pub(super) fn database_in(&self, member_dir: &str) -> String {
-        let nesting = if self.is_nested { "/member" } else { "" };
+        let nesting = if self.nested_in.is_some() {
+            "/member"
+        } else {
+            ""
+        };
         format!("{member_dir}{nesting}/snap/db")
     }
 
@@ -107,21 +112,36 @@ impl DataPaths {
     }
 
     pub fn snap_dir(&self) -> String {
-        self.in_data_dir(if self.is_nested {
-            "etcd/member/snap"
+        self.etcd_dir() + "/member/snap"
+    }
+
+    /// etcd's own `--data-dir`.
+    pub fn etcd_dir(&self) -> String {
+        self.nested_in
+            .map_or_else(|| self.data_dir.clone(), |name| self.in_data_dir(name))
+    }
+
+    /// The renames that put the data directory `restored` in place, once the old data is set aside.
+    pub fn renames_from(&self, restored: &str) -> Vec<(String, String)> {
+        let wal = self
+            .wal_dir
+            .clone()
+            .map(|it| (format!("{restored}/member/wal"), it));
+        let rest = if self.nested_in.is_some() {
+            restored.to_owned()
         } else {
-            "member/snap"
-        })
+            format!("{restored}/member")
+        };
+        wal.into_iter().chain([(rest, self.member_dir())]).collect()
     }
 
     pub fn wal(&self) -> String {
-        let nesting = if self.is_nested { "/etcd" } else { "" };
-        let default = format!("{}{nesting}/member/wal", self.data_dir);
+        let default = self.etcd_dir() + "/member/wal";
         self.wal_dir.clone().unwrap_or(default)
     }
 
     /// Returns the member directory and, if it is separate, the WAL directory.
-    pub(crate) fn dirs_to_set_aside(&self) -> Vec<String> {
+    pub fn dirs_to_set_aside(&self) -> Vec<String> {
         std::iter::once(self.member_dir())
             .chain(self.wal_dir.clone())
             .collect()

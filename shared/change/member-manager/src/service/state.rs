@@ -108,7 +108,7 @@ impl ServiceManager {
             let paths = DataPaths {
                 data_dir: server.data_path("server/db"),
                 // The files are in `etcd/member` instead of `member`.
-                is_nested: true,
+                nested_in: Some("etcd"),
                 ..DataPaths::default()
             };
             (config, paths, Program::Rancher(server))

@@ -11,7 +11,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use base::error::ShownError;
 use base::retry::Retry;
-use cluster::access::kube_options;
+
 use diagnosis::rules::Commands;
 use k8s_openapi::api::core::v1::{Node, NodeStatus};
 use kube::Api;
@@ -62,17 +62,7 @@ impl NodeKind for StaticPod {
         }
         let node =
             find_node(request).ok_or_else(|| ShownError::failed("there is no node to open"))?;
-        let api = KubeTarget::load(&kube_options(request.settings)).await?;
-        let observed = request.observation.kubernetes.as_ref();
-        if let Some(observed) = observed.filter(|observed| observed.server != api.server) {
-            // Two clusters can have the same node names and addresses.
-            return Err(ShownError::failed(format!(
-                "the members were checked through {}, and the kubeconfig leads to {} now",
-                observed.server, api.server
-            ))
-            .with_hint("someone has changed its current context: name the one that you mean with `--context`"));
-        }
-        let opened = open_through_api(request, node, Arc::new(api)).await?;
+        let opened = open_through_api(request, node, request.kubernetes_api().await?).await?;
         Ok(Box::new(opened) as Box<dyn MemberManager>)
     }
 }

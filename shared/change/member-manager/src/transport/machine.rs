@@ -142,7 +142,7 @@ impl HelperRunner for MachineRunner {
 }
 
 /// The files that a container runtime tries for `program`, in order.
-fn candidates(program: &str, path: &str) -> Vec<String> {
+pub(super) fn candidates(program: &str, path: &str) -> Vec<String> {
     if program.contains('/') {
         return vec![program.to_owned()];
     }

@@ -4,6 +4,7 @@
 
 mod connections;
 pub mod docker;
+pub mod ephemeral;
 pub mod lock_holders;
 mod machine;
 pub mod pod;

@@ -347,6 +347,9 @@ impl TargetState {
     /// Whether the process already has the new settings: `--initial-cluster-state=existing`, the current
     /// member list, and no flag that a join must remove. RKE2 and k3s (`joins_itself`) fetch their own list.
     pub(crate) fn has_join_settings(&self) -> bool {
+        if self.node.joins_separately {
+            return self.data_matches_entry();
+        }
         let sorted_peers = |text: &str| {
             let mut peers: Vec<String> = text.split(',').map(|p| p.trim().to_owned()).collect();
             peers.sort();

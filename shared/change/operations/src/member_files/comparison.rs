@@ -243,7 +243,10 @@ impl Subject<'_> {
     async fn files_of(&self, voter: &MemberView<'_>) -> Option<StoredData> {
         let resolved = nodes::resolve_member(voter);
         let request = nodes::open_request(self.context, self.view.observation, &resolved);
-        let node = nodes::try_open(self.context, &request, /* may_use_pod */ false)
+        // A replacement has its snapshot instead, and leaves the healthy pods alone.
+        let may_use_pod = self.view.observation.stateful_set().is_some()
+            && self.context.run().operation == engine::Kind::Restart;
+        let node = nodes::try_open(self.context, &request, may_use_pod)
             .await
             .ok()??;
         node.manager

@@ -24,11 +24,20 @@ const PART_BYTES: u64 = 8 << 20;
 const COPY_PART_BYTES: u64 = 128 << 20;
 const TIMEOUT: Duration = Duration::from_secs(300);
 
+/// Where the programs of a recovery run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Host {
+    Node,
+    /// A container without a network that has the member's image and data.
+    Container,
+    /// An ephemeral container, with the user and the network of the member's pod.
+    Pod,
+}
+
 /// Access to one member's files on its node.
 pub(crate) struct Workspace {
-    /// The node, or a container without a network that has the member's image and data.
     pub machine: Arc<dyn Machine>,
-    pub is_container: bool,
+    pub host: Host,
     pub paths: DataPaths,
     /// The directory in which a recovery prepares the new data. Its name must end in `.before-TIMESTAMP`,
     /// because the node helper refuses to delete any other directory.
@@ -36,16 +45,11 @@ pub(crate) struct Workspace {
 }
 
 impl Workspace {
-    pub fn new(
-        machine: Arc<dyn Machine>,
-        is_container: bool,
-        paths: DataPaths,
-        stamp: &str,
-    ) -> Self {
+    pub fn new(machine: Arc<dyn Machine>, host: Host, paths: DataPaths, stamp: &str) -> Self {
         let scratch_dir = paths.in_data_dir(&format!("{RECOVERY_DIRECTORY}.before-{stamp}"));
         Self {
             machine,
-            is_container,
+            host,
             paths,
             scratch_dir,
         }

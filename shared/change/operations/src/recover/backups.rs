@@ -24,6 +24,7 @@ use super::distributions::has_own_procedure;
 use crate::member_files::files::{
     append_checksum, check_database, local_error, run_blocking, state_if_sound,
 };
+use crate::member_files::workspace::Host;
 use crate::member_files::workspace::{Workspace, with_io_timeout};
 
 /// The directories in which RKE1, RKE2, k3s and OpenShift keep snapshots.
@@ -322,8 +323,9 @@ impl Recovery {
         let workspaces = nodes.filter_map(|node| {
             let config = node.installation.map(|installation| installation.config);
             let paths = DataPaths::from_config(&config.unwrap_or_default(), "/");
-            let (machine, is_container) = (node.machine.ok()?, false);
-            let workspace = Workspace::new(machine, is_container, paths, &self.record.stamp);
+
+            let workspace =
+                Workspace::new(node.machine.ok()?, Host::Node, paths, &self.record.stamp);
             Some(Rc::new(workspace))
         });
         workspaces.collect()

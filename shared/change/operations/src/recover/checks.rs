@@ -217,7 +217,7 @@ impl Recovery {
                     && identities.any(|identity| identity.auth_is_enabled)
             }
         };
-        if needs_login && self.context.cluster.settings().login.is_none() {
+        if needs_login && self.context.cluster.login().is_none() {
             return refuse(Refusal::new(
                 RefusalId::CannotRecoverHere,
                 "etcd's authentication is enabled, and no user was given",

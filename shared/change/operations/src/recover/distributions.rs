@@ -21,6 +21,9 @@ pub(crate) fn refusal(observation: &Observation, evidence: &Evidence) -> Option<
     let distribution = observation
         .distribution()
         .filter(|_| has_own_procedure(observation))?;
+    if let Some(refusal) = diagnosis::view::ClusterView::new(observation).exclusion_refusal() {
+        return Some(refusal);
+    }
     let (text, command) = distribution.procedures().recovery()?;
     let sentence = format!(
         "{} manages this cluster and has its own recovery procedure",

@@ -81,6 +81,11 @@ impl Recovery {
         };
         let activity = format!("waiting for {} to start", self.first_member().name());
         let started = self.context.wait_for(&activity, async || {
+            if node.view.joins_separately
+                && let Some(text) = node.manager.observe().await?.pending_start
+            {
+                return Err(ShownError::failed(text));
+            }
             let error = match read().await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,

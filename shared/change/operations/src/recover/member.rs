@@ -21,6 +21,7 @@ use planner::{Refusal, RefusalId};
 use super::record::MemberRecord;
 use super::{Recovery, distributions};
 use crate::member_files::files::MemberFiles;
+use crate::member_files::workspace::Host;
 use crate::member_files::workspace::Workspace;
 
 #[derive(Default)]
@@ -149,8 +150,7 @@ impl Member {
             self.workspace = machine.zip(installation).map(|(machine, installation)| {
                 let paths =
                     DataPaths::from_config(&installation.config, /* working_dir */ "/");
-                let is_container = false;
-                Workspace::new(machine, is_container, paths, stamp)
+                Workspace::new(machine, Host::Node, paths, stamp)
             });
             return Ok(());
         }
@@ -158,10 +158,13 @@ impl Member {
             process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed()
         });
         // The node counts as unreachable without a machine or a Docker engine. The only other way to reach it
-        // is the Kubernetes API, which does not work while etcd has no quorum.
+        // is the Kubernetes API, which does not work while its own etcd has no quorum.
         let address = match (&machine, container) {
             (Some(machine), _) => machine.name().to_owned(),
             (None, Some(container)) => container.seen_on.clone(),
+            (None, None) if request.observation.stateful_set().is_some() => {
+                format!("pod {}", request.target_name)
+            }
             (None, None) => return Ok(()),
         };
         let manager = match context.cluster.open_node(request, &context.options).await? {
@@ -201,12 +204,7 @@ impl Member {
         machine: Option<Arc<dyn Machine>>,
         stamp: &str,
     ) -> Result<(), ShownError> {
-        let paths = DataPaths {
-            data_dir: view.data.data_dir.clone(),
-            wal_dir: view.data.wal_dir.clone(),
-            is_nested: view.joins_itself,
-            ..DataPaths::from_config(&view.settings, /* working_dir */ "/")
-        };
+        let paths = view.paths();
         if view.data.in_container_layer {
             self.refusal = Some(Refusal::new(
                 RefusalId::CannotRecoverHere,
@@ -216,9 +214,13 @@ impl Member {
             ));
         } else {
             let container = manager.helper_container().await?;
-            let is_container = container.is_some();
+            let host = match container {
+                Some(_) if view.joins_separately => Host::Pod,
+                Some(_) => Host::Container,
+                None => Host::Node,
+            };
             let machine = container.or(machine);
-            self.workspace = machine.map(|m| Workspace::new(m, is_container, paths, stamp));
+            self.workspace = machine.map(|m| Workspace::new(m, host, paths, stamp));
         }
         Ok(())
     }

@@ -280,8 +280,8 @@ impl Recovery {
     }
 
     /// Returns the position of the member that starts the new cluster. Prefers the oldest etcd version, which
-    /// the others can join, and then the node that has the source's database. A member with `--wal-dir` is
-    /// excluded, because the restore puts the new WAL in `member/wal`.
+    /// the others can join, and then the node that has the source's database. A member whose `--wal-dir`
+    /// is outside its data directory is excluded, because a rename may not reach that.
     fn choose_first_member(&self, source: Source) -> Result<usize, Failure> {
         let ranks = self.reached_nodes().filter_map(|(position, node)| {
             let (member, view) = (&self.members[position], &node.view);
@@ -294,13 +294,19 @@ impl Recovery {
                 lacks_database,
                 position,
             );
-            (rejoins(member) && view.data.wal_dir.is_none()).then_some(rank)
+            (rejoins(member)
+                && view
+                    .data
+                    .wal_dir
+                    .as_ref()
+                    .is_none_or(|it| it.starts_with(&format!("{}/", view.data.data_dir))))
+            .then_some(rank)
         });
         match ranks.min() {
             Some((.., position)) => Ok(position),
             None => refuse(Refusal::new(
                 RefusalId::CannotRecoverHere,
-                "the new cluster needs a first member that is a reachable voter without `--wal-dir`",
+                "the new cluster needs a first member that is a reachable voter without a `--wal-dir` outside its data directory",
                 "on one voter, stop etcd, move its log to member/wal in its data directory and remove `--wal-dir` from its settings",
             )),
         }

@@ -18,6 +18,7 @@ use tokio::sync::Mutex;
 
 use super::member::Member;
 use super::record::Choices;
+use crate::member_files::workspace::Host;
 use crate::member_files::workspace::{Workspace, with_io_timeout};
 
 /// Where to look for programs. The empty entry stands for the root directory.
@@ -112,8 +113,11 @@ impl Program {
         directory: &str,
         arguments: &[&str],
     ) -> io::Result<CommandOutput> {
-        let mut command = vec!["exec"];
-        if !workspace.is_container {
+        let mut command = match workspace.host {
+            Host::Pod => vec!["isolate", directory, "--", "exec"],
+            Host::Node | Host::Container => vec!["exec"],
+        };
+        if workspace.host == Host::Node {
             // The shell gets `directory` as `$0`, and the rest of the command as `$@`.
             let script = r#"cd "$0" && exec "$@""#;
             command.extend(["/bin/sh", "-c", script, directory]);
@@ -327,7 +331,7 @@ async fn isolate(
     workspace: &Workspace,
     cannot_reach_peers: bool,
 ) -> Result<Program, Failure> {
-    if workspace.is_container {
+    if workspace.host != Host::Node {
         return Ok(program);
     }
     let probe = with_io_timeout(workspace.machine.run(&["unshare", "--net", "true"])).await;
@@ -377,7 +381,9 @@ async fn candidate_programs(
     }
     let (node, workspace) = member.node_and_workspace()?;
     let mut programs = Vec::new();
-    if let Some(image) = node.manager.pod_image().await? {
+    if workspace.host == Host::Node
+        && let Some(image) = node.manager.pod_image().await?
+    {
         let _mount_guard = MOUNT_LOCK.lock().await;
         let program = with_io_timeout(from_image(workspace, &image, names)).await;
         programs.extend(program.map_err(|error| workspace.error("read etcd's image", error))?);

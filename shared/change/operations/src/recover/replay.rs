@@ -23,6 +23,7 @@ use salvage::{
 use super::Recovery;
 use super::programs::exit_reason;
 use crate::member_files::files::ListedFile;
+use crate::member_files::workspace::Host;
 use crate::member_files::workspace::{Workspace, with_io_timeout};
 
 /// The size of the SHA-256 checksum at the end of a snapshot file.
@@ -216,7 +217,7 @@ impl Recovery {
             }
         });
         let mut client = replayed.await?;
-        if let Some(login) = &self.context.cluster.settings().login {
+        if let Some(login) = self.context.cluster.login() {
             client.authenticate(&login.name, &login.password).await?;
         }
         match client.status().await?.raft_applied_index {
@@ -251,9 +252,9 @@ struct ReplaySocket {
 impl ReplaySocket {
     fn new(workspace: &Workspace) -> Self {
         // etcd creates the socket in its working directory, which is `/` in a container.
-        let directory = match workspace.is_container {
-            true => "",
-            false => &workspace.scratch_dir,
+        let directory = match workspace.host {
+            Host::Container => "",
+            Host::Node | Host::Pod => &workspace.scratch_dir,
         };
         let path = format!("{directory}/{REPLAY_SOCKET}");
         let machine = Arc::clone(&workspace.machine);

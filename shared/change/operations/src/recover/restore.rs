@@ -20,10 +20,11 @@ use super::Recovery;
 use super::programs::exit_reason;
 use super::record::RecoveredData;
 use crate::member_files::files::{append_checksum, check_database, local_error, run_blocking};
+use crate::member_files::workspace::Host;
 use crate::member_files::workspace::Workspace;
 
 /// The new member directory, below the scratch directory.
-pub(crate) const RESTORED_MEMBER_DIR: &str = "restored/member";
+const RESTORED_MEMBER_DIR: &str = "restored/member";
 pub(super) const UPLOADED_SNAPSHOT: &str = "snapshot.db";
 /// A revision from this value up can only be the result of damage.
 const IMPLAUSIBLE_REVISION: i64 = 1 << 50;
@@ -331,10 +332,18 @@ async fn copy_old_ownership(workspace: &Workspace) -> Result<(), ShownError> {
         );
         pairs.push((&old_directory, directory));
     }
-    let commands = Vec::from_iter(
-        pairs
-            .iter()
-            .map(|(old, new)| ["like", old.as_str(), new.as_str(), "--private"]),
-    );
+    // In a pod, the helper already runs as etcd's user, and may not change an owner.
+    let commands = Vec::from_iter(pairs.iter().map(|(old, new)| {
+        [
+            "like",
+            if workspace.host == Host::Pod {
+                new
+            } else {
+                old
+            },
+            new,
+            "--private",
+        ]
+    }));
     workspace.run_helper(&commands.join(&"--")).await
 }

@@ -225,11 +225,10 @@ impl Recovery {
                     .undo_join_settings(&saved, &self.record.stamp)
                     .await?;
             }
-            let old = workspace.paths.in_data_dir(&self.old_data_name());
-            if workspace.metadata(&old).await?.is_some() {
-                workspace
-                    .run_helper(&["rename", &old, &workspace.paths.member_dir()])
-                    .await?;
+            for (path, old) in self.old_data_paths(&workspace.paths) {
+                if workspace.metadata(&old).await?.is_some() {
+                    workspace.run_helper(&["rename", &old, &path]).await?;
+                }
             }
         }
         if let Some(workspace) = &self.first_member().workspace {

@@ -21,7 +21,8 @@ use super::Recovery;
 use super::member::{Member, Node};
 use super::plan::Plan;
 use super::record::{self, RecoveredData};
-use super::restore::RESTORED_MEMBER_DIR;
+use crate::member_files::workspace::Host;
+
 use crate::member_files::files::state_if_sound;
 use crate::replace::api_server;
 use crate::steps::save_snapshot;
@@ -232,11 +233,43 @@ impl Recovery {
                 )));
             }
         }
-        self.set_aside(self.first_position()).await?;
         let (_, workspace) = self.first_member().node_and_workspace()?;
-        let from = workspace.scratch_path(RESTORED_MEMBER_DIR);
-        let to = workspace.paths.member_dir();
-        Ok(workspace.run_helper(&["rename", &from, &to]).await?)
+        let mut old = Vec::new();
+        if workspace.host == Host::Pod {
+            // A new pod can start at any time, and would serve an empty database. So one request does every rename.
+            for (path, aside) in self.old_data_paths(&workspace.paths) {
+                old.extend(workspace.metadata(&path).await?.map(|_| (path, aside)));
+            }
+        } else {
+            self.set_aside(self.first_position()).await?;
+        }
+        let new = workspace
+            .paths
+            .renames_from(&workspace.scratch_path("restored"));
+        let commands = Vec::from_iter(
+            old.iter()
+                .chain(&new)
+                .map(|(from, to)| ["rename", from, to]),
+        );
+        workspace.run_helper(&commands.join(&"--")).await?;
+        for (from, to) in old {
+            self.context.write_event(Event::SetAside { from, to })?;
+        }
+        Ok(())
+    }
+
+    /// Each directory with old data, and the path to which this run renames it.
+    pub(super) fn old_data_paths(
+        &self,
+        paths: &member_manager::DataPaths,
+    ) -> Vec<(String, String)> {
+        let with_aside =
+            |path: String| (path.clone(), format!("{path}.before-{}", self.record.stamp));
+        paths
+            .dirs_to_set_aside()
+            .into_iter()
+            .map(with_aside)
+            .collect()
     }
 
     /// Whether the member's WAL was modified since `choose_source_again` recorded its time.
@@ -292,11 +325,10 @@ impl Recovery {
     }
 
     pub(crate) fn old_data_name(&self) -> String {
-        let directory = if self.is_restored_by_operator() {
-            "etcd"
-        } else {
-            "member"
-        };
+        let directory = self
+            .reached_nodes()
+            .find_map(|(_, it)| it.view.data.nested_in)
+            .unwrap_or("member");
         format!("{directory}.before-{}", self.record.stamp)
     }
 

@@ -140,10 +140,39 @@ impl Step<Replacement> for Recreate {
         context.check_before_change().await?;
         let (settings, stamp) = (replacement.join_settings(), context.run().stamp);
         node.write_join_settings(&settings, &stamp).await?;
+        let state = &replacement.state;
+        if state.node.joins_separately
+            && !(state.node.restarts_by_itself && state.data_matches_entry())
+        {
+            tokio::select! {
+                ended = node.run_joining_etcd(&settings) => ended?,
+                received = wait_for_data(replacement) => received?,
+            }
+        }
         context.check_before_change().await?;
         node.start(definition).await?;
         replacement.observe_uncached(/* with_hashes */ false).await
     }
+}
+
+/// Waits until the temporary etcd serves as the new member, which it does once it has caught up.
+async fn wait_for_data(Replacement { context, state, .. }: &Replacement) -> Result<(), ShownError> {
+    context
+        .wait_for("receiving the data", async || {
+            let observation = context
+                .cluster
+                .observe_members(/* with_hashes */ false)
+                .await?;
+            let view = diagnosis::view::ClusterView::new(&observation);
+            match view
+                .member_of(&state.target)
+                .map_or(Some("is not listed"), |it| it.health.reason())
+            {
+                Some(reason) => Err(ShownError::failed(format!("the new member: {reason}"))),
+                None => Ok(()),
+            }
+        })
+        .await
 }
 
 /// When to warn that the member has not started. A kubelet normally starts a pod within seconds.
@@ -163,7 +192,8 @@ impl Step<Replacement> for Wait {
 
     fn is_done(&self, Replacement { state, .. }: &Replacement) -> bool {
         let entry = state.entry();
-        state.id_to_remove().is_none()
+        state.node.pending_start.is_none()
+            && state.id_to_remove().is_none()
             && entry.is_some_and(|entry| entry.is_started() && !entry.is_learner)
             && state.target_health().is_some_and(|h| h.is_healthy())
     }
@@ -211,6 +241,7 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
             {
                 return Ok(());
             }
+            Some(_) if replacement.state.node.pending_start.is_some() => {}
             // The leader rejects the promotion until the learner has caught up.
             Some(entry) if entry.is_started() && entry.is_learner => {
                 match request_promotion(replacement, entry.id).await {
@@ -264,7 +295,9 @@ fn start_warning(view: &NodeView, wait_text: &str, waited: Duration) -> Option<S
             "{wait_text}; {place} is {}: {log_line}",
             view.runtime_text
         )),
-        RuntimeState::Stopped if is_overdue && !advice.is_empty() => {
+        RuntimeState::Stopped
+            if is_overdue && !advice.is_empty() && view.pending_start.is_none() =>
+        {
             Some(format!("{place} does not start: {advice}"))
         }
         _ => None,
@@ -295,6 +328,9 @@ fn may_have_quorum(state: &TargetState) -> bool {
 }
 
 pub(crate) fn waiting_message(state: &TargetState) -> String {
+    if let Some(text) = &state.node.pending_start {
+        return text.clone();
+    }
     let Some(entry) = state.entry() else {
         return match state.node.joins_itself {
             true => "waiting for the server to add itself".to_owned(),

@@ -44,10 +44,7 @@ pub(crate) async fn add_node_facts(
         && host.storage.as_ref().is_none_or(|it| it.raft.is_none())
         && let Some(machine) = machine_with_data(node, node_view).await
     {
-        let (data_dir, wal_dir) = (
-            node_view.data.data_dir.clone(),
-            node_view.data.wal_dir.clone(),
-        );
+        let (data_dir, wal_dir) = (node_view.paths().etcd_dir(), node_view.data.wal_dir.clone());
         host.storage = Some(read_storage(machine.as_ref(), data_dir, wal_dir).await);
     }
     if let Some(raft) = host.storage.as_mut().and_then(|it| it.raft.as_mut())

@@ -139,9 +139,15 @@ impl Step<Restart> for Wait {
             .as_ref()
             .is_some_and(|it| it.missing_votes > 0);
         let cause = loop {
+            let pending = match restart.observation.stateful_set() {
+                Some(_) => node.manager.observe().await?.pending_start,
+                None => None,
+            };
             restart.observe(/* with_hashes */ false).await?;
             let view = restart.view();
-            if view
+            if let Some(text) = &pending {
+                progress.set_message(text.clone());
+            } else if view
                 .member_of(&self.0)
                 .is_some_and(|it| it.health.is_healthy() && !view.is_behind(it))
             {
@@ -157,7 +163,7 @@ impl Step<Restart> for Wait {
             if let Some(cause) = crashes.check(&node).await {
                 break cause;
             }
-            if began.elapsed() > QUORUM_DEADLINE && !view.may_start_members() {
+            if began.elapsed() > QUORUM_DEADLINE && pending.is_none() && !view.may_start_members() {
                 break "no quorum has formed".to_owned();
             }
             if began.elapsed() > restart.context.options.wait_timeout() {

@@ -74,6 +74,12 @@ impl Candidate<'_> {
     /// The caller must first check the blockers of a replacement, which apply to this one too.
     pub fn distribution_procedure(&self) -> Option<Remedy> {
         let owner = self.managed_by()?;
+        if let Some(refusal) = self.view.exclusion_refusal() {
+            return Some(refusal.to_remedy().first(format!(
+                "The member needs new data, but {}.",
+                refusal.sentence
+            )));
+        }
         // Exact commands need a member that has started, and a healthy peer.
         if let Some(member) = self.member()
             && member.listed().is_some_and(|entry| entry.is_started())

@@ -19,6 +19,7 @@ mod removal;
 #[cfg(test)]
 mod removal_tests;
 mod restart;
+mod stateful_set;
 mod target;
 
 pub use cause::would_fail;
@@ -87,6 +88,7 @@ impl<'a> Candidate<'a> {
             target::CHECKS,
             cause::CHECKS,
             cluster::CHECKS,
+            stateful_set::CHECKS,
         ]
         .concat();
         checks.iter().filter_map(|check| check(self)).collect()

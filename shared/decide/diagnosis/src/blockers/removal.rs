@@ -106,6 +106,17 @@ impl MemberView<'_> {
 impl Candidate<'_> {
     /// Every blocker of removing the target without adding it again, the most fundamental first.
     pub fn removal_blockers(&self, machine: MachineAccess) -> Vec<Refusal> {
+        if self.member().and_then(MemberView::replica).is_some() && self.managed_by().is_none() {
+            let sentence = format!(
+                "the StatefulSet would keep starting the pod of {}",
+                self.target.name
+            );
+            let remedy = "Replace the member instead. To make the cluster smaller, lower the number of replicas first.";
+            return vec![
+                Refusal::new(RefusalId::NotOursToChange, sentence, remedy)
+                    .with_commands(self.health_command()),
+            ];
+        }
         let Some(member) = self.member().filter(|member| member.listed().is_some()) else {
             // The target has already left the member list, so only its process and its data remain.
             let mut blockers = Vec::from_iter(quorum::no_quorum_refusal(self));

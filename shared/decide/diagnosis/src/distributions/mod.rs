@@ -15,6 +15,7 @@ pub mod rancher;
 mod restore;
 mod rke1;
 mod situation;
+mod stateful_set;
 mod talos;
 
 pub use procedures::{HasProcedures, MemberProcedures, Procedures};

@@ -22,10 +22,7 @@ impl MemberProcedures for Operator {
     fn replace_member(&self, repair: &RepairContext<'_>) -> Remedy {
         let text = "Take a backup, and replace the member as the documentation of its operator or chart \
                     describes. Do not just delete its volume claim, because that destroys the data.";
-        repair.replacement(text, []).then(
-            "In a plain StatefulSet, remove the member, set its data aside, add it again, and \
-                   start it with --initial-cluster-state=existing.",
-        )
+        repair.replacement(text, [])
     }
 
     fn remove_member(&self, repair: &RepairContext<'_>) -> Remedy {

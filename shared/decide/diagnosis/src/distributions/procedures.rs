@@ -167,6 +167,7 @@ impl HasProcedures for Distribution {
             Self::OpenShift => &openshift::OpenShift,
             Self::Operator => &operator::Operator,
             Self::Rke1 => &rke1::Rke1,
+            Self::StatefulSet => &super::stateful_set::StatefulSet,
             Self::Talos => &talos::Talos,
             Self::K3s => &rancher::K3S,
             Self::Rke2 => &rancher::RKE2,

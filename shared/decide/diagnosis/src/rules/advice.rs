@@ -129,7 +129,7 @@ impl<'a> ClusterView<'a> {
 
     /// Whether the etcd is a member of this cluster, was one, or may join it.
     fn belongs_to_cluster(&self, member: &MemberView<'_>) -> bool {
-        if member.listed().is_some() {
+        if member.listed().is_some() || member.replica().is_some() {
             return true;
         }
         // `is_former_member` can miss a removed member that founded the cluster, because its settings may
@@ -166,7 +166,7 @@ impl<'a> ClusterView<'a> {
 
     /// Offers to retire the machine instead, if its member has already been removed.
     fn offer_retirement(&self, finding: Finding, member: &MemberView<'_>) -> Finding {
-        if member.listed().is_some() || !member.has_logged_removal() {
+        if member.listed().is_some() || !member.has_logged_removal() || member.replica().is_some() {
             return finding;
         }
         let remove = Operation::Remove {
@@ -359,6 +359,7 @@ impl<'a> ClusterView<'a> {
         match self.observation.access.via {
             Via::Ssh | Via::Docker => false,
             Via::Local => member.observed.process.is_none(),
+            _ if self.observation.stateful_set().is_some() => false,
             _ if is_rke2_or_k3s => true,
             // etcd cannot store a helper pod during the alarm.
             _ if self.has_nospace_alarm() && !member.is_seen_on_node() => true,

@@ -78,6 +78,7 @@ const FAMILIES: &[Family] = &[
     family::clock::FAMILY,
     family::kubernetes::FAMILY,
     family::pods::FAMILY,
+    family::stateful_set::FAMILY,
     family::kubelet::FAMILY,
     family::manifests::FAMILY,
     family::health_pages::FAMILY,

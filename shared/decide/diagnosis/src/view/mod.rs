@@ -247,7 +247,9 @@ impl<'a> MemberView<'a> {
     pub(crate) fn has_lost_its_data(&self) -> bool {
         let cause = || self.log()?.diagnosis.cause.as_ref();
         !self.answers_as_listed
-            && (health::lists_only_itself(self.observed) || cause().is_some_and(damages_data))
+            && (health::lists_only_itself(self.observed)
+                || cause().is_some_and(damages_data)
+                || self.replica().is_some_and(|it| !it.damage.is_empty()))
     }
 
     pub fn label(&self) -> &'a str {

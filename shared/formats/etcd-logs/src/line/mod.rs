@@ -8,5 +8,5 @@ mod truncate;
 
 pub use log_line::{Format, Level, LogLine, Wrapper};
 pub(crate) use redact::hide_user_info;
-pub use redact::{redact_setting, sanitize};
+pub use redact::{is_secret_setting, redact_setting, sanitize};
 pub(crate) use truncate::truncate;

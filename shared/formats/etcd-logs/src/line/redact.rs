@@ -35,10 +35,7 @@ const PUBLIC_TOKENS: &[&str] = &["initial-cluster-token", "auth-token"];
 /// Redacts a setting's value. `name` is its flag without the leading dashes. Any name that suggests a secret
 /// hides the whole value, because images add their own settings, such as Bitnami's `ETCD_ROOT_PASSWORD`.
 pub fn redact_setting(name: &str, value: &str) -> String {
-    let name = name.to_ascii_lowercase();
-    let is_secret = SECRET_NAMES.iter().any(|secret| name.contains(secret))
-        || name.ends_with("token") && !PUBLIC_TOKENS.contains(&name.as_str());
-    if is_secret && !value.is_empty() {
+    if is_secret_setting(name) && !value.is_empty() {
         return "[removed]".to_owned();
     }
     hide_secret_values(&hide_user_info(value))
@@ -156,6 +153,12 @@ fn separate_flag_value<'t>(before: &str, after: &'t str) -> Option<&'t str> {
         .next()?;
     let is_value = !value.starts_with("--") && !PROSE.iter().any(|word| value.starts_with(word));
     (flag.starts_with("--") && is_value).then_some(value)
+}
+
+pub fn is_secret_setting(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    SECRET_NAMES.iter().any(|secret| name.contains(secret))
+        || name.ends_with("token") && !PUBLIC_TOKENS.contains(&name.as_str())
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The system calls that rustix does not expose: exit, fork, execve and TCP_INFO.
+//! The system calls that rustix does not expose: exit, fork, execve, TCP_INFO, signals and seccomp.
 //!
 //! The constant in `rax` (x86-64) or `x8` (AArch64) is the number of the system call.
 
@@ -143,5 +143,76 @@ pub fn tcp_info(socket: &OwnedFd) -> Result<([u32; 56], usize), Errno> {
     match (result, length as usize / 4) {
         (0, words @ 26..) => Ok((info, words)),
         _ => Err(Errno::NOPROTOOPT),
+    }
+}
+
+/// Makes a system call, given its numbers on x86-64 and on AArch64.
+///
+/// # Safety
+/// The arguments must be valid for that call.
+unsafe fn call(numbers: (isize, isize), [a, b, c, d]: [usize; 4]) -> Result<(), Errno> {
+    let result: isize;
+    // SAFETY: by the contract.
+    unsafe {
+        #[cfg(target_arch = "x86_64")]
+        core::arch::asm!(
+            "syscall",
+            inlateout("rax") numbers.0 => result,
+            in("rdi") a, in("rsi") b, in("rdx") c, in("r10") d, in("r8") 0_usize,
+            lateout("rcx") _, lateout("r11") _,
+            options(nostack)
+        );
+        #[cfg(target_arch = "aarch64")]
+        core::arch::asm!(
+            "svc 0",
+            in("x8") numbers.1,
+            inlateout("x0") a as isize => result,
+            in("x1") b, in("x2") c, in("x3") d, in("x4") 0_usize,
+            options(nostack)
+        );
+    }
+    match result {
+        0.. => Ok(()),
+        error => Err(Errno::from_raw_os_error(-error as i32)),
+    }
+}
+
+/// Waits one second for SIGTERM. The first process of a container receives it only while it blocks the signal.
+pub fn receives_termination() -> bool {
+    let (signals, one_second) = (1_u64 << 14, [1_i64, 0]);
+    let signals = &raw const signals as usize;
+    // SAFETY: rt_sigprocmask(SIG_BLOCK) and rt_sigtimedwait only read the set and the time.
+    unsafe {
+        let _ = call((14, 135), [0, signals, 0, 8]);
+        call((128, 137), [signals, 0, one_second.as_ptr() as usize, 8]).is_ok()
+    }
+}
+
+/// Lets this process and its programs create only Unix sockets.
+pub fn forbid_network() -> Result<(), Errno> {
+    /// `struct sock_filter`: the operation, the jumps for true and false, and the operand.
+    #[repr(C)]
+    struct Instruction(u16, u8, u8, u32);
+    const PRCTL: (isize, isize) = (157, 167);
+    let (load, equals, give) = (0x20, 0x15, 0x06);
+    let (call_number, first_argument, unix, denied, allowed) = (0, 16, 1, 0x5_000d, 0x7fff_0000);
+    let socket = if cfg!(target_arch = "x86_64") {
+        41
+    } else {
+        198
+    };
+    let filter = [
+        Instruction(load, 0, 0, call_number),
+        Instruction(equals, 0, 3, socket),
+        Instruction(load, 0, 0, first_argument),
+        Instruction(equals, 1, 0, unix),
+        Instruction(give, 0, 0, denied),
+        Instruction(give, 0, 0, allowed),
+    ];
+    let program = [filter.len(), filter.as_ptr() as usize];
+    // SAFETY: PR_SET_NO_NEW_PRIVS takes a number, and PR_SET_SECCOMP reads a little-endian `struct sock_fprog`.
+    unsafe {
+        call(PRCTL, [38, 1, 0, 0])?;
+        call(PRCTL, [22, 2, program.as_ptr() as usize, 0])
     }
 }

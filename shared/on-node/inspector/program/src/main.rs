@@ -71,15 +71,18 @@ fn run(command: &str, paths: &[PathBuf]) -> Result<(), Box<dyn Error>> {
             }
         }
         ("log", [directory]) => print(&sound_history(directory)?),
-        ("describe", [data_dir, wal_dir]) => {
+        ("describe" | "damage", [data_dir, wal_dir]) => {
             let wal_dir = Some(wal_dir.clone()).filter(|it| *it != data_dir.join("member/wal"));
             let options = etcd_files::InspectOptions {
                 check: CheckOptions::default(),
                 wal_dir,
             };
-            print(&etcd_files::sentences::describe_files(
-                &etcd_files::inspect(data_dir, &options, &|_| ())?,
-            ))
+            let report = etcd_files::inspect(data_dir, &options, &|_| ())?;
+            let mut sentences = etcd_files::sentences::describe_files(&report);
+            sentences.retain(|_| {
+                command == "describe" || report.verdict == etcd_files::Verdict::Damaged
+            });
+            print(&sentences)
         }
         ("raft", [segment, database]) => {
             let tail = finish(WalTail::read(segment.metadata()?.len(), |offset, bytes| {

@@ -8,6 +8,7 @@ mod helper;
 mod open;
 pub(super) mod pods;
 mod reach;
+mod replica_files;
 mod streams;
 
 pub(super) use open::{ApiAccess, open};

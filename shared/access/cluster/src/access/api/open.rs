@@ -131,6 +131,10 @@ pub async fn open(
         Some(Via::Api) => true,
         Some(Via::ApiPortforward) => false,
         _ if etcd.pods.is_empty() => true,
+        // On this machine, a name such as `etcd-0.etcd` can lead to the pod of another namespace or cluster.
+        _ if etcd.placement == Placement::Pods && !reach::resolves_to_pod(&etcd.pods).await => {
+            false
+        }
         _ => reach::is_reachable(&etcd.endpoints, &access.tls, settings.dial_timeout).await?,
     };
     if !connects_directly {

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kubernetes::pods::{log_tail, log_with_previous, pod_events};
-use kubernetes::{EtcdPod, KubeTarget};
+use kubernetes::{ApiDiscovery, EtcdPod, KubeTarget};
 use model::{LogTail, Probe, ProbeErrorKind, ProcessObservation, ProcessState};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use crate::access::nodes::SourceResult;
+use crate::access::settings::Settings;
 
 /// Lines of a container's log that the diagnosis reads.
 const LOG_LINES: u32 = 600;
@@ -19,11 +20,19 @@ const LOG_LINES: u32 = 600;
 /// Reads every pod's log and events concurrently, and sends each result as soon as it is complete.
 pub fn spawn(
     target: &Arc<KubeTarget>,
-    pods: &[EtcdPod],
-    deadline: Duration,
+    discovery: &ApiDiscovery,
+    settings: &Settings,
 ) -> mpsc::UnboundedReceiver<SourceResult<ProcessObservation>> {
     let (sender, receiver) = mpsc::unbounded_channel();
-    for pod in pods.iter().cloned() {
+    let deadline = settings.command_timeout;
+    for mut pod in discovery.etcd.pods.iter().cloned() {
+        let architecture = pod
+            .node
+            .as_ref()
+            .and_then(|it| discovery.architectures.get(it));
+        let helper = settings
+            .helper
+            .load_binary(architecture.map_or("amd64", String::as_str));
         let target = Arc::clone(target);
         let sender = sender.clone();
         tokio::spawn(async move {
@@ -31,8 +40,11 @@ pub fn spawn(
                 read_log(&target, &pod, deadline),
                 timeout(deadline, pod_events(&target, &pod.namespace, &pod.name))
             );
+            pod.process.log = log;
+            if let Ok(helper) = &helper {
+                super::replica_files::attach(&target, &mut pod, helper).await;
+            }
             let mut process = pod.process;
-            process.log = log;
             // Events are optional, so a missing permission is not an error.
             if let (Some(facts), Ok(Ok(events))) = (&mut process.pod, events) {
                 facts.events = events;
@@ -45,6 +57,10 @@ pub fn spawn(
 
 /// Reads the end of a pod's log, including the previous run if the container is down or has restarted.
 pub async fn read_log(target: &KubeTarget, pod: &EtcdPod, deadline: Duration) -> Probe<LogTail> {
+    // The log is that of the run before the repair.
+    if pod.control() == model::PodControl::Starting {
+        return Probe::NotTried;
+    }
     let container = pod.container_ref();
     let began = Instant::now();
     let is_first_run = pod.process.state == ProcessState::Running

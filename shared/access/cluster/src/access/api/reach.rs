@@ -42,6 +42,19 @@ pub async fn is_reachable(
     Ok(select_ok(attempts).await.is_ok())
 }
 
+/// Whether this machine resolves the host of a running pod's client URL to that pod's address.
+pub async fn resolves_to_pod(pods: &[kubernetes::EtcdPod]) -> bool {
+    let lookup = async {
+        let pod = pods.iter().find(|it| it.is_running())?;
+        let host = pod.endpoints(0).first()?.host.clone();
+        tokio::net::lookup_host((host, 0))
+            .await
+            .ok()?
+            .find(|it| Some(it.ip().to_string()) == pod.pod_address)
+    };
+    matches!(timeout(CONNECT_TIMEOUT, lookup).await, Ok(Some(_)))
+}
+
 #[cfg(test)]
 mod tests {
     use tokio::net::TcpListener;

@@ -46,10 +46,26 @@ impl PodStreams {
                     .or_insert_with(|| (pod.namespace.clone(), pod.name.clone()));
             }
         }
+        let mut expected_pods = expected_pods(&discovery.observation);
+        if let Some(set) = discovery
+            .observation
+            .etcd
+            .as_ref()
+            .and_then(|it| it.stateful_set.as_ref())
+        {
+            let names = discovery
+                .etcd
+                .pods
+                .iter()
+                .map(|it| &it.name)
+                .chain(&set.missing_pods);
+            expected_pods
+                .extend(names.map(|name| (name.clone(), (set.namespace.clone(), name.clone()))));
+        }
         Self {
             target: Arc::clone(target),
             pods: pods_by_host,
-            expected_pods: expected_pods(&discovery.observation),
+            expected_pods,
             helper,
         }
     }
@@ -60,7 +76,16 @@ impl StreamFactory for PodStreams {
     /// Forwards to the endpoint's pod. The helper is a fallback only if discovery saw no such pod.
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
         let existing_pod = self.pods.get(&endpoint.host);
-        let why = match existing_pod.or_else(|| self.expected_pods.get(&endpoint.host)) {
+        // The DNS name of a StatefulSet's pod begins with the pod's name.
+        let expected = [
+            &endpoint.host,
+            endpoint.host.split('.').next().unwrap_or_default(),
+        ];
+        let why = match existing_pod.or_else(|| {
+            expected
+                .into_iter()
+                .find_map(|it| self.expected_pods.get(it))
+        }) {
             Some((namespace, pod)) => {
                 match port_forward(&self.target, namespace, pod, endpoint.port).await {
                     Ok(stream) => return Ok(Box::new(stream)),

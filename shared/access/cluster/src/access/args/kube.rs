@@ -20,10 +20,12 @@ pub struct KubeArgs {
     /// The name of the kubeconfig context to use
     #[arg(long, value_name = "NAME")]
     pub context: Option<String>,
-    /// The namespace of the etcd pods, to check a hosted control plane or an etcd that an
-    /// operator manages
+    /// The namespace of an application's etcd, or of a hosted control plane
     #[arg(short, long, value_name = "NAMESPACE")]
     pub namespace: Option<String>,
+    /// The StatefulSet, if the namespace has several that run etcd
+    #[arg(long, value_name = "NAME", requires = "namespace")]
+    pub statefulset: Option<String>,
     /// Username to impersonate for the operation
     #[arg(long = "as", value_name = "USER")]
     pub as_user: Option<String>,
@@ -48,6 +50,13 @@ pub struct KubeArgs {
 }
 
 impl KubeArgs {
+    pub fn selection(&self) -> kubernetes::Selection {
+        kubernetes::Selection {
+            namespace: self.namespace.clone(),
+            stateful_set: self.statefulset.clone(),
+        }
+    }
+
     /// Whether any of these flags was given, other than `--request-timeout`.
     pub fn any_given(&self) -> bool {
         let mut flags = Vec::new();
@@ -63,6 +72,7 @@ impl KubeArgs {
         let string_flags = [
             ("--context", &self.context),
             ("--namespace", &self.namespace),
+            ("--statefulset", &self.statefulset),
             ("--as", &self.as_user),
             ("--kube-user", &self.kube_user),
             ("--kube-cluster", &self.kube_cluster),

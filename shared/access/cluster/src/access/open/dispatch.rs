@@ -60,6 +60,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
     let local = match choose(&inputs) {
         // These take precedence over a local etcd and do not use its certificates.
         Ok((Via::Endpoints | Via::Docker | Via::Ssh, _)) => None,
+        Ok((via, _)) if via != Via::Local && settings.kube.selection().is_hosted() => None,
         _ => LocalEtcd::find(&settings, search, &tls).await,
     };
     let mut local_tls_error = None;
@@ -83,6 +84,10 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         ));
     }
     notes.extend(unused_targets_note(&settings, via));
+    if settings.login.is_none() && std::env::var_os("ETCDCTL_USER").is_some_and(|it| !it.is_empty())
+    {
+        notes.push("ETCDCTL_USER is ignored, because the flags may select another cluster; pass `--user` instead".to_owned());
+    }
     let kube_task = match has_kubeconfig {
         true => start_kubernetes(&settings, via)?,
         false => None,
@@ -140,9 +145,13 @@ fn start_kubernetes(settings: &Settings, via: Via) -> Result<Option<KubeTask>, S
         return Ok(None);
     }
     let is_required = settings.has_kube_flags || needs_kubernetes(settings, via);
-    let namespace = settings.kube.namespace.clone();
+
     match KubeLogin::load(&kube_options(settings)) {
-        Ok(login) => Ok(Some(KubeTask::spawn(login, namespace, is_required))),
+        Ok(login) => Ok(Some(KubeTask::spawn(
+            login,
+            settings.kube.selection(),
+            is_required,
+        ))),
         Err(error) if is_required => Err(error.into()),
         Err(_) => Ok(None),
     }

@@ -3,6 +3,7 @@
 //! Finds the members and their nodes through the Kubernetes API. If the API is down, uses the
 //! `Topology` (members and addresses) that an earlier command cached.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use base::error::ShownError;
@@ -16,6 +17,7 @@ use super::opener::Opener;
 use super::{Access, Topology};
 use crate::access::api::{self, ApiAccess};
 use crate::access::nodes::SourceResult;
+use crate::access::settings::{Login, override_tls};
 
 /// Multiplies the timeout when only the API server can lead to a client certificate.
 const SLOW_API_FACTOR: u32 = 4;
@@ -67,7 +69,7 @@ impl Opener {
     async fn open_discovered(
         mut self,
         (kube, discovery): ApiResponse,
-        tls: TlsMaterial,
+        mut tls: TlsMaterial,
     ) -> Result<Access, ShownError> {
         let endpoints = discovery.etcd.endpoints.clone();
         if endpoints.is_empty() {
@@ -77,10 +79,29 @@ impl Opener {
                 discovery.observation.server
             ))
             .caused_by(why)
-            .with_hint("specify the members with `--endpoints` if you can reach them"));
+            .with_hint("list every etcd in the cluster with `kubectl etcd-health -A`, or specify the members with `--endpoints`"));
         }
-        let processes =
-            api::pods::spawn(&kube, &discovery.etcd.pods, self.settings.command_timeout);
+        if let Some((password, source)) = discovery.credentials.root_password.clone().filter(|_| {
+            self.settings.login.is_none() && self.settings.via != Some(model::Via::ApiExec)
+        }) {
+            self.notes
+                .push(format!("logging in as root with the password in {source}"));
+            Arc::make_mut(&mut self.settings).login = Some(Login {
+                name: "root".to_owned(),
+                password,
+            });
+        }
+        if let Some((found, source)) = discovery
+            .credentials
+            .tls
+            .clone()
+            .filter(|_| tls.cert.is_none())
+        {
+            self.notes
+                .push(format!("client certificate read from {source} into memory"));
+            tls = override_tls(found, &tls);
+        }
+        let processes = api::pods::spawn(&kube, &discovery, &self.settings);
         let api_access = api::open(&self.settings, &kube, &discovery, tls).await?;
         self.notes.extend(api_access.notes);
         let source = format!(

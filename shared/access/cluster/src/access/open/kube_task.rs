@@ -5,7 +5,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use kubernetes::{ApiDiscovery, KubeError, KubeLogin, KubeTarget, is_up_without_etcd, observe};
+use kubernetes::{
+    ApiDiscovery, KubeError, KubeLogin, KubeTarget, Selection, is_up_without_etcd, observe,
+};
 use model::KubernetesObservation;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -36,7 +38,7 @@ pub(super) struct KubeTask {
 
 impl KubeTask {
     /// Logs in, and lists the nodes and the etcd pods, optionally in one namespace.
-    pub fn spawn(login: KubeLogin, namespace: Option<String>, is_required: bool) -> Self {
+    pub fn spawn(login: KubeLogin, selection: Selection, is_required: bool) -> Self {
         let server = login.server.clone();
         // An optional query only adds to the report, so its timeouts apply even during the login.
         let (clock, clock_start) = watch::channel((!is_required).then(Instant::now));
@@ -44,7 +46,7 @@ impl KubeTask {
             let target = Arc::new(login.log_in().await?);
             // The login may be interactive, so later waits count from its end.
             clock.send_replace(Some(Instant::now()));
-            let discovery = discover(&target, namespace.as_deref()).await?;
+            let discovery = discover(&target, &selection).await?;
             Ok((target, discovery))
         });
         Self {
@@ -148,11 +150,11 @@ pub(super) fn receiver_with<T>(results: impl IntoIterator<Item = T>) -> mpsc::Un
 }
 
 /// Retries transient errors, because a load balancer takes seconds to notice a failed API server.
-async fn discover(target: &KubeTarget, namespace: Option<&str>) -> Result<ApiDiscovery, KubeError> {
+async fn discover(target: &KubeTarget, selection: &Selection) -> Result<ApiDiscovery, KubeError> {
     let began = Instant::now();
     let mut failures = 0;
     let last_error = loop {
-        let error = match observe(target, namespace).await {
+        let error = match observe(target, selection).await {
             Err(error) if error.is_transient() => error,
             result => return result,
         };

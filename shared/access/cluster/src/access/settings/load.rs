@@ -46,5 +46,10 @@ pub fn settings(args: &AccessArgs) -> Result<Settings, ShownError> {
         Some(context) => ContextFile::load(&context.name)?,
         None => None,
     };
+    // A file that leads to the nodes describes the control plane's etcd, and not one in a namespace.
+    let file = file.filter(|it| {
+        !args.kube.selection().is_hosted()
+            || it.ssh.is_empty() && it.docker_hosts.is_empty() && it.endpoints.is_empty()
+    });
     Settings::merge(args, &environment, file.as_ref())
 }

@@ -202,7 +202,9 @@ impl Settings {
                 self.ssh_origin == Origin::ContextFile || self.ssh.iter().all(SshArg::is_pattern)
             }
             Via::Local => false,
-            Via::Api | Via::ApiPortforward | Via::ApiExec | Via::ApiHelper => true,
+            Via::Api | Via::ApiPortforward | Via::ApiExec | Via::ApiHelper => {
+                !self.kube.selection().is_hosted()
+            }
         }
     }
 }

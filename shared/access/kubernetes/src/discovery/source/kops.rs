@@ -67,5 +67,9 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
 
 /// Interprets an etcd-manager pod, whose only container runs etcd.
 fn manager_pod(pod: &Pod) -> Option<EtcdPod> {
-    etcd_pod_with_container(pod, pod.spec.as_ref()?.containers.first()?)
+    etcd_pod_with_container(
+        pod,
+        pod.spec.as_ref()?.containers.first()?,
+        &Default::default(),
+    )
 }

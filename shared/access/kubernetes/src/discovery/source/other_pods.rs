@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::model::objects::is_api_server;
-use crate::model::{ApiObjects, EtcdDeployment, EtcdPod, Placement, etcd_pod};
+use crate::model::pod::resolved_pod;
+use crate::model::{ApiObjects, EtcdDeployment, EtcdPod, Placement};
 
 /// The label or annotation that identifies each controller of etcd pods.
 const CONTROLLERS: &[(&str, &str)] = &[
@@ -35,7 +36,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     // The pods with the same namespace and owner form one etcd cluster.
     let mut groups: BTreeMap<(String, String), Vec<(&Pod, EtcdPod)>> = BTreeMap::new();
     for pod in objects.pods.iter().filter(|pod| !is_api_server(pod)) {
-        if let Some(etcd) = etcd_pod(pod) {
+        if let Some(etcd) = resolved_pod(pod, &objects.references) {
             let key = (etcd.namespace.clone(), owner(pod));
             groups.entry(key).or_default().push((pod, etcd));
         }
@@ -49,7 +50,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
             EtcdDeployment::without_pods("several etcd clusters in pods", Placement::Nowhere);
         deployment.notes.push(format!(
             "this cluster hosts {} etcd clusters, and its API server uses none of them: {}; \
-             choose one with `--namespace NAMESPACE`",
+             choose one with `--namespace NAMESPACE --statefulset NAME`",
             group_names.len(),
             group_names.join(", ")
         ));

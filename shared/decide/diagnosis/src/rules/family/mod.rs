@@ -34,5 +34,6 @@ pub mod slowness;
 pub mod space;
 pub mod start;
 mod start_rules;
+pub mod stateful_set;
 pub mod storage;
 pub mod versions;

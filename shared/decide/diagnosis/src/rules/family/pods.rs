@@ -127,6 +127,7 @@ impl ClusterView<'_> {
         check_rejection(self, member, process, facts)
             .or_else(|| check_image_pull(member, process))
             .or_else(|| cannot_start(self, member, process, facts))
+            .or_else(|| super::stateful_set::replica_failure(self, member))
     }
 }
 

@@ -34,6 +34,9 @@ pub(super) fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, finding: F
     let storage = member.storage();
     let ownership = storage.and_then(|it| Some((it.data_dir.as_str(), it.ownership.as_ref()?)));
     let file_system = storage.and_then(|it| it.file_system.as_ref());
+    if member.replica().is_some() {
+        return finding;
+    }
     let reads_nodes = matches!(view.observation.access.via, Via::Ssh | Via::Local);
     let log_evidence_count = finding.evidence.len();
     let mut finding = match (finding.id.as_str(), ownership, file_system) {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! `holders PROGRAM… [--end]`: counts the helpers on this node that hold etcd's database lock. Their command
-//! line is exactly `PROGRAM lock FILE`. With `--end`, kills them and waits until they have exited.
+//! line is exactly `PROGRAM lock FILE`. An etcd that `join` started counts too.
+//! With `--end`, kills them and waits until they have exited.
 
 use core::mem::MaybeUninit;
 
@@ -80,6 +81,9 @@ fn is_holder(proc_dir: &OwnedFd, pid: &[u8], args: Command) -> bool {
     };
     let mut arguments = arguments.split(|byte| *byte == 0);
     let program = arguments.next().unwrap_or_default();
+    if program == super::pod::JOINING_ETCD.to_bytes() {
+        return shares_pid_namespace(proc_dir, pid);
+    }
     let mut programs = (1..args.len()).filter_map(|index| args.get(index));
     let is_helper = programs.any(|known| known.to_bytes() == program);
     is_helper

@@ -14,6 +14,7 @@ mod link;
 mod lock;
 mod machine;
 mod mkdir;
+mod pod;
 mod probe;
 mod read;
 mod release;
@@ -71,6 +72,9 @@ pub fn run(args: Command) -> i32 {
         b"buffer" => machine::run(args, machine::buffer),
         b"cat" => machine::run(args, machine::cat),
         b"counters" => machine::run(args, counters::run),
+        b"idle" => machine::run(args, pod::idle),
+        b"isolate" => machine::run(args, pod::isolate),
+        b"join" => machine::run(args, pod::join),
         b"link" => machine::run(args, link::run),
         b"detach" => machine::run(args, machine::detach),
         b"list" => machine::run(args, machine::list),

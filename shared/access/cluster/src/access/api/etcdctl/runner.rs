@@ -390,6 +390,8 @@ mod tests {
             host_address: Some("10.1.0.11".to_owned()),
             pod_address: None,
             environment: [].into(),
+            launcher: kubernetes::model::Launcher::Etcd("etcd".to_owned()),
+            mounts: Vec::new(),
             annotated_client_urls: Vec::new(),
         };
         assert_eq!(first_endpoint(&pod).unwrap().authority(), "10.1.0.11:2379");

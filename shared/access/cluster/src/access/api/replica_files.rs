@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads the files of a StatefulSet's pod whose start script hides why etcd does not run.
+
+use std::time::Duration;
+
+use kubernetes::stateful_set::connect_with_shell;
+use kubernetes::{EtcdPod, KubeTarget};
+use model::{FileSystem, LogContent, ProcessState};
+use node_helper::Outcome;
+
+use crate::access::source::machine::read_storage;
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Leaves `pod` as it is if etcd runs, or if the files cannot be read.
+pub(super) async fn attach(target: &KubeTarget, pod: &mut EtcdPod, helper: &[u8]) {
+    let is_in_script = pod
+        .process
+        .log
+        .value()
+        .is_some_and(|log| !pod.launcher.has_reached_etcd(&log.lines));
+    if pod.is_running() && pod.process.replica().is_some() && is_in_script {
+        let _ = tokio::time::timeout(TIMEOUT, Box::pin(read(target, pod, helper))).await;
+    }
+}
+
+async fn read(target: &KubeTarget, pod: &mut EtcdPod, helper: &[u8]) -> Option<()> {
+    let machine = connect_with_shell(target, &pod.container_ref(), helper)
+        .await
+        .ok()?;
+    let has_no_etcd = async || {
+        machine
+            .process_ids(&["etcd"])
+            .await
+            .ok()
+            .filter(Vec::is_empty)
+    };
+    has_no_etcd().await?;
+    let process = &mut pod.process;
+    let (data_dir, wal_dir) = (
+        process.config.get("data-dir")?.to_owned(),
+        process.config.urls("wal-dir").pop(),
+    );
+    let wal = wal_dir
+        .clone()
+        .unwrap_or_else(|| format!("{data_dir}/member/wal"));
+    let damage: Vec<String> = machine
+        .inspect(&["damage", &data_dir, &wal])
+        .await
+        .unwrap_or_default();
+    let space = machine.run_helper(&["space", &data_dir], &[]).await.ok()?;
+    let mut storage = read_storage(machine.as_ref(), data_dir.clone(), wal_dir).await;
+    if let Ok(
+        &[
+            Outcome::Space {
+                free_bytes,
+                total_bytes,
+                ..
+            },
+        ],
+    ) = node_helper::parse(&String::from_utf8_lossy(&space.stdout)).as_deref()
+    {
+        storage.file_system = Some(FileSystem {
+            mount_point: data_dir,
+            total_bytes,
+            free_bytes,
+            ..FileSystem::default()
+        });
+    }
+    // Files that etcd changed meanwhile can look damaged.
+    has_no_etcd().await?;
+    if !damage.is_empty()
+        || storage
+            .raft
+            .as_ref()
+            .is_some_and(|it| it.log == LogContent::Absent)
+    {
+        (process.state, process.state_text) =
+            (ProcessState::Exited, "Running without etcd".to_owned());
+    }
+    process.pod.as_mut()?.replica.as_mut()?.damage = damage;
+    process.host.get_or_insert_default().storage = Some(storage);
+    Some(())
+}

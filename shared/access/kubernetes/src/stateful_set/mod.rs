@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Reads a StatefulSet of etcd, stops and starts its containers, and runs the node helper in its pods.
+
+mod credentials;
+mod ephemeral;
+mod facts;
+mod member_pod;
+pub(crate) mod requests;
+mod shell;
+#[cfg(test)]
+mod tests;
+
+pub use credentials::Credentials;
+pub(crate) use credentials::read_references;
+pub(crate) use facts::describe;
+pub use member_pod::{MemberPod, PodError, PodState};
+pub use shell::connect_with_shell;

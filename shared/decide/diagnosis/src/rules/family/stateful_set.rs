@@ -1,0 +1,214 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Rules for the pods, the volumes and the rollout of a StatefulSet.
+
+use base::shell::join;
+use model::ReplicaFacts;
+use planner::{Command, Need};
+
+use super::process::evidence_source;
+use crate::report::{Finding, Severity, Subject};
+use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
+
+pub(crate) const FAMILY: Family = Family {
+    name: "StatefulSets",
+    rules: &[DAMAGED, PENDING, UNBOUND, FULL, MISSING, ROLLOUT],
+    check,
+};
+
+const DOCUMENTATION: &str =
+    "https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/";
+const VOLUMES: &str = "https://kubernetes.io/docs/concepts/storage/persistent-volumes/";
+/// etcd allocates a log segment of this size when it starts.
+const SEGMENT_BYTES: u64 = 64_000_000;
+
+const DAMAGED: Rule = Rule {
+    id: "files-damaged",
+    title: "the member's files are damaged",
+    severity: Severity::Degraded,
+    rank: rank::CAUSE + 12,
+    condition: "the container runs without etcd, and a check of its files finds damage",
+    authority: "etcd (file formats)",
+    meaning: "The start script hides etcd's error, and waits.",
+    need: Need::NewData,
+    remedy: "Replace the member. It gets its data from the other members.",
+    reference: "https://etcd.io/docs/v3.5/op-guide/data_corruption/",
+};
+
+const PENDING: Rule = Rule {
+    id: "pod-pending",
+    title: "the pod cannot be scheduled",
+    severity: Severity::Degraded,
+    rank: rank::CAUSE + 12,
+    condition: "the condition PodScheduled is False",
+    authority: "Kubernetes",
+    meaning: "No node has the resources, or can reach the volume.",
+    need: Need::Attention,
+    remedy: "Correct what the scheduler reports. Delete its volume claim only if that volume is lost for good.",
+    reference: DOCUMENTATION,
+};
+
+const UNBOUND: Rule = Rule {
+    id: "volume-unbound",
+    title: "the pod's volume claim is not bound",
+    severity: Severity::Degraded,
+    rank: rank::CAUSE + 12,
+    condition: "the pod is Pending, and the claim for its data is not Bound",
+    authority: "Kubernetes",
+    meaning: "The volume is gone, or none could be provisioned.",
+    need: Need::Attention,
+    remedy: "Correct what the events of the claim report.",
+    reference: VOLUMES,
+};
+
+const FULL: Rule = Rule {
+    id: "volume-full",
+    title: "the pod's volume is full",
+    severity: Severity::Degraded,
+    rank: rank::ROOT,
+    condition: "etcd is down, and has logged a full disk or has less than 64 MB free",
+    authority: "Kubernetes",
+    meaning: "etcd cannot start without room for its log, and a replacement keeps the old data.",
+    need: Need::Attention,
+    remedy: "Raise `spec.resources.requests.storage` of the claim. Do not delete any file in the data directory.",
+    reference: VOLUMES,
+};
+
+const MISSING: Rule = Rule {
+    id: "pod-missing",
+    title: "the member's pod does not exist",
+    severity: Severity::Degraded,
+    rank: rank::STATE + 9,
+    condition: "the StatefulSet should have a pod with the name of the member, and has none",
+    authority: "Kubernetes",
+    meaning: "The controller cannot create it, or waits until an earlier pod is ready.",
+    need: Need::Attention,
+    remedy: "Check the events of the StatefulSet.",
+    reference: DOCUMENTATION,
+};
+
+const ROLLOUT: Rule = Rule {
+    id: "rollout-stuck",
+    title: "the rollout waits for a failing pod",
+    severity: Severity::Warning,
+    rank: rank::INDEPENDENT,
+    condition: "some pods have an old revision, and another is failing",
+    authority: "Kubernetes",
+    meaning: "The controller replaces no further pod, and continues as soon as that one is ready.",
+    need: Need::Attention,
+    remedy: "If the new revision is at fault, undo it and then delete the failing pod.",
+    reference: DOCUMENTATION,
+};
+
+impl<'a> MemberView<'a> {
+    pub(crate) fn replica(&self) -> Option<&'a ReplicaFacts> {
+        self.observed.process.as_ref()?.replica()
+    }
+}
+
+fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    let Some(set) = view.observation.stateful_set() else {
+        return;
+    };
+    let source = format!("StatefulSet {}", set.name);
+    let mut failing = Vec::new();
+    for member in view.members.iter().filter(|it| !it.observed.answered()) {
+        if set.missing_pods.iter().any(|it| it == member.label()) {
+            findings.push(
+                MISSING
+                    .finding(member.subject(), "the controller has not created it")
+                    .with_evidence(&source, format!("it has {} replicas", set.replicas))
+                    .with_commands(describe(view, "statefulset", &set.name)),
+            );
+        }
+        let finding = replica_failure(view, member).or_else(|| damage(view, member));
+        if finding.is_some() || view.is_crash_looping(member) || view.pod_failure(member).is_some()
+        {
+            failing.push(member.label());
+        }
+        findings.extend(finding);
+    }
+    if set.is_rolling_out && !failing.is_empty() {
+        findings.push(
+            ROLLOUT
+                .finding(
+                    Subject::Cluster,
+                    format!("it cannot continue without {}", failing.join(", ")),
+                )
+                .with_evidence(&source, "some pods have an old revision")
+                .with_commands(describe(view, "statefulset", &set.name)),
+        );
+    }
+}
+
+fn describe(view: &ClusterView<'_>, kind: &str, name: &str) -> Option<Command> {
+    let namespace = &view.observation.stateful_set()?.namespace;
+    Some(Command::read(view.commands().kubectl(&join([
+        "describe",
+        kind,
+        "--namespace",
+        namespace,
+        name,
+    ]))))
+}
+
+fn damage(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let sentences = &member.replica().filter(|it| !it.damage.is_empty())?.damage;
+    let finding = DAMAGED.finding(
+        member.subject(),
+        "etcd is not running, and the start script shows no error",
+    );
+    Some(view.advise_replacement(
+        sentences.iter().fold(finding, |finding, text| {
+            finding.with_evidence("files", text)
+        }),
+        member,
+    ))
+}
+
+/// The fault of the member's pod or volume, which new data would not cure.
+pub(super) fn replica_failure(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let (process, replica) = (member.observed.process.as_ref()?, member.replica()?);
+    let claim = replica.claim.as_deref();
+    let about_claim = |rule: Rule, cause, evidence| {
+        Some(
+            rule.finding(member.subject(), cause)
+                .with_evidence(format!("claim {}", claim?), evidence)
+                .with_commands(describe(view, "pvc", claim?)),
+        )
+    };
+    // A claim can also be waiting for the scheduler.
+    let is_claim_at_fault = replica
+        .unscheduled
+        .as_ref()
+        .is_none_or(|it| it.to_lowercase().contains("volume"));
+    if let Some(phase) = replica.unbound_phase.as_ref().filter(|_| is_claim_at_fault) {
+        return about_claim(
+            UNBOUND,
+            "the pod cannot start without its volume",
+            format!("it is {phase}"),
+        );
+    }
+    if let Some(message) = &replica.unscheduled {
+        return Some(
+            PENDING
+                .finding(member.subject(), "the scheduler finds no node for it")
+                .with_evidence(evidence_source(process), message)
+                .with_command(view.commands().inspect_command(process)),
+        );
+    }
+    let evidence = match member.storage().and_then(|it| it.file_system.as_ref()) {
+        Some(it) => (it.free_bytes < SEGMENT_BYTES)
+            .then(|| format!("{} MB are free", it.free_bytes / 1_000_000))?,
+        None => member
+            .log()?
+            .diagnosis
+            .cause
+            .as_ref()
+            .filter(|it| it.id == "disk-full" && !member.observed.answered())?
+            .last
+            .text
+            .clone(),
+    };
+    about_claim(FULL, "etcd has no room to write", evidence)
+}

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Runs that are killed, lose their pod or are rolled back.
+
+use lab::STEPS;
+
+use crate::site::Site;
+
+/// Runs `first`, and kills it and each following `resume` as it begins the next step.
+fn kill_at(site: &Site<'_>, first: &str, steps: &[&str], after_each: impl Fn()) {
+    for (position, step) in steps.iter().enumerate() {
+        site.user
+            .run_until(
+                &site
+                    .user
+                    .replace(if position == 0 { first } else { "resume" }),
+                step,
+            )
+            .kill();
+        after_each();
+    }
+}
+
+fn delete_pod(site: &Site<'_>) {
+    site.kubectl("delete pod etcd-1");
+    site.wait_for(
+        "pod etcd-1",
+        "{.status.containerStatuses[0].containerID}",
+        |it| !it.is_empty(),
+    );
+}
+
+pub fn killed_at_each_step(site: &Site<'_>) {
+    site.under_writer(|| {
+        site.corrupt(&[1]);
+        kill_at(site, "node etcd-1 --yes", STEPS, || ());
+        site.repair();
+    });
+}
+
+pub fn pod_deleted(site: &Site<'_>) {
+    site.under_writer(|| {
+        site.corrupt(&[1]);
+        kill_at(site, "node etcd-1 --yes", &STEPS[5..10], || {
+            delete_pod(site)
+        });
+        site.repair();
+    });
+}
+
+pub fn recovery(site: &Site<'_>) {
+    site.under_writer(|| {
+        site.corrupt(&[0, 2]);
+        kill_at(site, "recover --yes", &["stop", "replay", "swap"], || ());
+        kill_at(site, "resume", &["start", "add"], || delete_pod(site));
+        site.repair();
+    });
+}
+
+pub fn restart_and_rollback(site: &Site<'_>) {
+    let members = site.etcdctl("member list");
+    site.under_writer(|| {
+        site.user.expect_replace("restart --yes", 0, &["3 of 3"]);
+        kill_at(
+            site,
+            "node etcd-1 --yes --even-if-healthy",
+            &["remove"],
+            || (),
+        );
+        site.user.expect_health("", 4, &["resume"]);
+        site.user.expect_replace("rollback", 0, &[]);
+    });
+    assert_eq!(site.etcdctl("member list"), members);
+}

@@ -1,0 +1,62 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! etcd in StatefulSets under the `restricted` Pod Security level, repaired with only a kubeconfig.
+//! The shapes `Chart9` and `Chart12` run a stand-in for Bitnami's scripts.
+
+#![allow(clippy::unwrap_used, clippy::print_stdout)]
+
+mod faults;
+mod interruptions;
+mod refusals;
+mod site;
+
+use lab::Shape::{Chart9, Chart12, Plain, Quota, Tls};
+use lab::{Lab, LabSpec, Scenarios, Shape};
+use site::Site;
+
+/// A name, a shape, the number of members and the scenario.
+type Case = (&'static str, Shape, usize, fn(&Site<'_>));
+
+const CASES: &[Case] = &[
+    ("corrupt-tls", Tls, 3, faults::corrupt),
+    ("corrupt-chart9", Chart9, 3, faults::corrupt),
+    ("corrupt-chart12", Chart12, 3, faults::corrupt),
+    ("wiped-plain", Plain, 3, faults::wiped),
+    ("wiped-chart12", Chart12, 3, faults::wiped),
+    ("removed-plain", Plain, 3, faults::two_removed),
+    ("removed-chart9", Chart9, 3, faults::two_removed),
+    ("quorum-tls", Tls, 3, faults::lost_quorum),
+    ("quorum-chart9", Chart9, 3, faults::lost_quorum),
+    ("single-plain", Plain, 1, faults::single),
+    ("single-chart12", Chart12, 1, faults::single),
+    ("nospace", Quota, 3, faults::nospace),
+    ("restart", Chart9, 3, interruptions::restart_and_rollback),
+    ("killed", Plain, 3, interruptions::killed_at_each_step),
+    ("deleted", Plain, 3, interruptions::pod_deleted),
+    ("recovery-killed", Plain, 3, interruptions::recovery),
+    ("refused", Plain, 3, refusals::before_any_change),
+    ("pending", Plain, 3, refusals::pod_faults),
+];
+
+/// `ETCD_STATEFULSET_CASES` selects cases by the start of their names, or `all`. `ETCD_STATEFULSET_LAB` names a lab
+/// that is already running.
+#[test]
+fn scenarios() {
+    let selection =
+        std::env::var("ETCD_STATEFULSET_CASES").unwrap_or_else(|_| "corrupt-tls".to_owned());
+    let lab = match std::env::var("ETCD_STATEFULSET_LAB") {
+        Ok(name) => Lab::open(&LabSpec::default_root(), &name),
+        Err(_) => Lab::temporary(LabSpec::for_stateful_sets("sets")),
+    }
+    .unwrap();
+    let mut scenarios = Scenarios::default();
+    for (name, shape, replicas, scenario) in CASES {
+        if selection
+            .split(',')
+            .any(|it| it == "all" || name.starts_with(it))
+        {
+            scenarios.run(name, || scenario(&Site::new(&lab, name, *shape, *replicas)));
+        }
+    }
+    scenarios.end();
+}
