@@ -2,7 +2,7 @@
 
 //! The faults that `repair --yes` cures.
 
-use lab::{Shape, assert_contains, assert_lacks, printed_commands};
+use lab::{Shape, assert_contains, assert_lacks};
 
 use crate::site::Site;
 
@@ -30,8 +30,9 @@ pub fn corrupt(site: &Site<'_>) {
     // On `Chart9`, this makes every member erase its data directory.
     site.assert_survives_rollout();
     let listing = site.user.expect_replace("cleanup etcd-2", 4, &[".before-"]);
-    for command in printed_commands(&listing) {
-        site.user.expect(command, 0, &["removed"]);
+    for name in listing.lines().filter_map(|it| it.strip_prefix("kept")) {
+        site.user
+            .expect_replace(&format!("cleanup etcd-2 --confirm {name}"), 0, &["removed"]);
     }
     site.user
         .expect_replace("cleanup etcd-2", 0, &["nothing is set aside"]);

@@ -68,7 +68,7 @@ pub fn restart_and_rollback(site: &Site<'_>) {
             || (),
         );
         site.user.expect_health("", 4, &["resume"]);
-        site.user.expect_replace("rollback", 0, &[]);
+        site.user.expect_replace("rollback --yes", 0, &[]);
     });
     assert_eq!(site.etcdctl("member list"), members);
 }

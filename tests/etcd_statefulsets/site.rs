@@ -51,9 +51,9 @@ impl<'a> Site<'a> {
 
     /// Waits until a check has the phrase, and returns its report.
     pub fn wait_for_report(&self, phrase: &str) -> String {
-        let report = until(phrase, 2 * PATIENCE, || {
+        let report = until(phrase, PATIENCE, || {
             std::thread::sleep(Duration::from_secs(2));
-            let text = lab::Output::of(&mut self.user.shell(&self.user.health("-o wide"))).text();
+            let text = lab::Output::of(&mut self.user.shell(&self.user.health(""))).text();
             require(text.contains(phrase), &text).map(|()| text)
         })
         .unwrap();

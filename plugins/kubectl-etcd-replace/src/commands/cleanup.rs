@@ -196,7 +196,7 @@ fn describe_old_data(
     let (options, member) = (&replacement.context.options, &replacement.state.target.name);
     let runs = load_runs(&options.runs_dir)?;
     let is_data = |name: &&String| {
-        ["member.before-", "etcd.before-"]
+        ["member.before-", "etcd.before-", "data.before-"]
             .iter()
             .any(|prefix| name.contains(prefix))
     };

@@ -96,6 +96,10 @@ impl Commands<'_> {
     /// Returns the flags that reach the nodes over ssh. They are valid as printed: the tool
     /// fills in each address, and ssh chooses the user.
     pub(crate) fn ssh_flags(&self) -> Vec<String> {
+        // On the nodes, ssh would find the control plane's etcd instead.
+        if self.0.stateful_set().is_some() {
+            return self.0.access.flags.clone();
+        }
         self.flags_switched_to("--ssh '{address}'")
     }
 

@@ -38,7 +38,8 @@ pub struct ServedData {
 
 impl RunningCluster {
     pub async fn open(settings: Settings) -> Result<Self, ShownError> {
-        let access = Box::pin(open(settings.clone())).await?;
+        let access = Box::pin(open(settings)).await?;
+        let settings = (*access.settings).clone();
         let (dialer, etcdctl) = (access.dialer()?, access.etcdctl.clone());
         let observation = Box::pin(observe(access, &ObserveOptions::default())).await?;
         Ok(Self {

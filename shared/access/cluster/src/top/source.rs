@@ -34,7 +34,9 @@ pub fn read_cluster(
             settings.docker_origin,
             settings.ssh_origin,
         ];
-        let mut may_fall_back = settings.via.is_none() && origins == [Origin::Unset; 3];
+        let mut may_fall_back = settings.via.is_none()
+            && origins == [Origin::Unset; 3]
+            && !settings.kube.selection().is_hosted();
         let error = match from_member(&settings, sample, progress, &mut may_fall_back).await {
             Err(error) if may_fall_back && error.kind() != Kind::Usage => error,
             result => return result,
@@ -66,6 +68,7 @@ async fn from_member(
     // The etcd on this machine need not belong to the kubeconfig's cluster.
     *may_fall_back &= access.report.via != Via::Local;
     let (dialer, etcdctl) = (access.dialer()?, access.etcdctl.clone());
+    let login = access.login.clone();
     let options = ObserveOptions {
         without_hash: true,
         ..ObserveOptions::default()
@@ -81,7 +84,7 @@ async fn from_member(
     *may_fall_back = false;
     let connect = async |dialer: &etcd_api::Dialer| {
         let mut client = EtcdClient::connect(dialer, &endpoint, settings.command_timeout).await?;
-        if let Some(login) = &settings.login {
+        if let Some(login) = &login {
             client.authenticate(&login.name, &login.password).await?;
         }
         Ok::<_, ShownError>(client)

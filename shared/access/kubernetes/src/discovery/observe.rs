@@ -75,8 +75,8 @@ pub async fn observe(
 ) -> Result<ApiDiscovery, KubeError> {
     let namespace = selection.namespace.as_deref();
     let mut notes = Vec::new();
-    let mut objects = list_objects(target, namespace, &mut notes).await?;
-    objects.of_one_namespace = selection.is_hosted();
+    let mut objects = list_objects(target, selection, &mut notes).await?;
+
     if let Some(name) = &selection.stateful_set {
         objects
             .pods
@@ -178,7 +178,7 @@ pub async fn observe(
 /// Requests the version, the nodes and the pods. A failure that leaves a usable result adds a note.
 async fn list_objects(
     target: &KubeTarget,
-    namespace: Option<&str>,
+    selection: &Selection,
     notes: &mut Vec<String>,
 ) -> Result<ApiObjects, KubeError> {
     let nodes: Api<Node> = Api::all(target.client.clone());
@@ -186,16 +186,19 @@ async fn list_objects(
     let (version, nodes, pods) = tokio::join!(
         target.client.apiserver_version(),
         nodes.list(&all_nodes),
-        candidate_pods(target, namespace),
+        candidate_pods(target, selection.namespace.as_deref()),
     );
 
     let mut objects = ApiObjects {
         version: version.map(|v| v.git_version).unwrap_or_default(),
 
+        of_one_namespace: selection.is_hosted(),
         ..ApiObjects::default()
     };
     match (nodes, &pods) {
         (Ok(nodes), _) => objects.nodes = nodes.items,
+        // The owner of a namespace often may not list the nodes.
+        (Err(kube::Error::Api(_)), Ok(_)) if objects.of_one_namespace => {}
         // The pods give most of the information even without the nodes.
         (Err(error @ kube::Error::Api(_)), Ok(_)) => {
             notes.push(target.request_error("the nodes", &error).to_string());

@@ -71,6 +71,7 @@ impl ClusterView<'_> {
         member: &MemberView<'_>,
     ) -> Finding {
         let cancel = match self.try_remove_command(member) {
+            _ if member.replica().is_some() => return finding,
             Some(Ok(remove)) => Choice::new("Cancel the join.", [remove]),
             Some(Err(blocker)) if blocker.id == RefusalId::NotOursToChange => {
                 let remedy = blocker.to_remedy();
@@ -114,6 +115,9 @@ impl ClusterView<'_> {
             || !self.quorum_holds()
         {
             return None;
+        }
+        if member.replica().is_some() {
+            return Some("its pod belongs to the StatefulSet, but it is not in the member list");
         }
         let peers = self.initial_peers(config);
         // Case 1: it has no data to lose. A failed join also shows this (see `JOIN_ERRORS`).

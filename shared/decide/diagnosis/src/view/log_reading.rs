@@ -34,8 +34,19 @@ impl LogReading {
         let tail = member.process.as_ref()?.log.value()?;
         let catalogue = etcd_logs::catalogue().ok()?;
         let lines = tail.lines.iter().map(String::as_str);
-        let scan = catalogue.scan(lines).ok()?;
-        let diagnosis = catalogue.diagnose(&scan);
+        let mut scan = catalogue.scan(lines).ok()?;
+        let mut diagnosis = catalogue.diagnose(&scan);
+        // The catalogue advises no replacement in a pod, because a log does not show what owns that pod.
+        if member.process.as_ref()?.replica().is_some()
+            && diagnosis
+                .cause
+                .as_ref()
+                .and_then(signature)
+                .is_some_and(|it| it.needs_new_data())
+        {
+            scan.stats.platform = None;
+            diagnosis = catalogue.diagnose(&scan);
+        }
         if ran_on_other_data(member, &diagnosis) == Some(true) {
             return None;
         }

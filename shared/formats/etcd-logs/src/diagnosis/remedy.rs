@@ -5,12 +5,10 @@
 use super::types::{FurtherAdvice, LogDiagnosis};
 use crate::catalogue::{NO_LEADER, NO_QUORUM, Platform, RemedyCommand, Signature};
 
-const MANUAL_REPAIR: &str = "This member runs in a StatefulSet or under an operator, which is not a \
-    supported platform, so follow the procedure of its chart or operator. To replace a member while \
-    the others have quorum, run `etcdctl member remove`, move its data directory aside, run \
-    `etcdctl member add`, and start it with --initial-cluster-state=existing.";
+const MANUAL_REPAIR: &str = "This member runs in a pod. For a StatefulSet, `kubectl etcd-health --namespace NAMESPACE` \
+    prints the command that repairs it. Under an operator, follow the procedure of that operator.";
 const MANUAL_RESTORE: &str =
-    "Without a quorum, restore a snapshot with `etcdutl snapshot restore`.";
+    "Without a quorum, delete no volume claim, because a recovery needs the data.";
 
 impl Signature {
     pub(super) fn advice(
@@ -27,7 +25,7 @@ impl Signature {
             without_quorum: self.without_quorum.clone(),
         };
         let mut command = self.action.as_ref();
-        // The plugin cannot repair the pods of a StatefulSet or an operator.
+        // Without a namespace, these commands would act on the control plane's etcd.
         if platform == Some(Platform::Workload) {
             command.take_if(|it| {
                 matches!(it, RemedyCommand::ReplaceMember | RemedyCommand::Replace(_))

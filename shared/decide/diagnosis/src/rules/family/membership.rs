@@ -209,7 +209,9 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         };
         let aliases = possible_aliases(view, member);
         let mut finding = UNLISTED_ADDRESS.finding(member.subject(), cause);
-        let may_join = !may_be_original_cluster || member.has_no_data();
+        // A preStop hook routinely removes most pods of a StatefulSet. Their data is compared before they join.
+        let may_join =
+            !may_be_original_cluster || member.has_no_data() || member.replica().is_some();
         if may_join && let Some(reason) = view.reason_to_join(member) {
             reason.clone_into(&mut finding.cause);
             let text =
@@ -219,7 +221,10 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 [],
             );
             finding = view.advise_replacement(finding.with_remedy(text), member);
-            finding = with_alternative_to_joining(finding, "Add it to the cluster.", leave_out);
+            finding = match member.replica() {
+                Some(_) => finding.with_severity(Severity::Degraded),
+                None => with_alternative_to_joining(finding, "Add it to the cluster.", leave_out),
+            };
         } else if !aliases.is_empty() {
             finding.cause += &format!("; it may be another address of {aliases}");
         } else if hangs || may_be_original_cluster {

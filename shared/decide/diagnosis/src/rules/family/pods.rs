@@ -222,7 +222,12 @@ fn check_probes(
     process: &ProcessObservation,
     facts: &PodFacts,
 ) -> Option<Finding> {
-    let failed: Vec<&PodEvent> = recent_events(view, process, facts, &["Unhealthy"]).collect();
+    // Readiness probes fail during every start, and restart nothing.
+    let is_over =
+        |event: &&PodEvent| member.health.is_healthy() && event.message.starts_with("Readiness");
+    let failed = Vec::from_iter(
+        recent_events(view, process, facts, &["Unhealthy"]).filter(|it| !is_over(it)),
+    );
     let count: i64 = failed.iter().map(|event| event.count).sum();
     let last = failed.last()?;
     if count < MIN_FAILED_PROBES {
