@@ -53,7 +53,8 @@ pub fn recovery(site: &Site<'_>) {
         site.corrupt(&[0, 2]);
         kill_at(site, "recover --yes", &["stop", "replay", "swap"], || ());
         kill_at(site, "resume", &["start", "add"], || delete_pod(site));
-        site.repair();
+        site.user
+            .expect_replace("resume", 0, &["No acknowledged write is missing"]);
     });
 }
 

@@ -41,7 +41,7 @@ impl<'a> Site<'a> {
     }
 
     pub fn wait_for(&self, object: &str, path: &str, is_reached: impl Fn(&str) -> bool) {
-        until(path, 3 * PATIENCE, || {
+        until(path, 2 * PATIENCE, || {
             std::thread::sleep(Duration::from_secs(1));
             let value = self.field(&format!("{object} --ignore-not-found"), path);
             require(is_reached(&value), value)
@@ -127,7 +127,7 @@ impl<'a> Site<'a> {
         self.kubectl("rollout restart statefulset etcd");
         self.set
             .kubectl()
-            .within(4 * PATIENCE)
+            .within(PATIENCE)
             .call(["rollout", "status", "statefulset", "etcd"]);
         self.set.wait_healthy().unwrap();
         self.user.expect_health("--fail-on degraded", 0, &[]);

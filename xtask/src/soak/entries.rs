@@ -167,6 +167,12 @@ pub const ENTRIES: &[Entry] = &[
         env: &[("ETCD_FAULTS", "all")],
     },
     Entry {
+        name: "statefulsets",
+        what: "each fault, interruption and refusal of etcd in a StatefulSet",
+        cargo: Lab("etcd_statefulsets -- scenarios --nocapture"),
+        env: &[("ETCD_STATEFULSET_CASES", "all")],
+    },
+    Entry {
         name: "released-runs",
         what: "every operation of every released commit, killed after each step on Docker and systemd, and resumed by this build",
         cargo: Lab("etcd_recover -- releases::docker releases::systemd --nocapture"),

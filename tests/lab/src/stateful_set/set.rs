@@ -161,7 +161,7 @@ impl<'a> StatefulSet<'a> {
     }
 
     pub fn wait_healthy(&self) -> Result<()> {
-        until("healthy members", 2 * PATIENCE, || {
+        until("healthy members", PATIENCE, || {
             self.etcdctl()
                 .map_err(|error| error.to_string())?
                 .args(["endpoint", "health"])

@@ -47,6 +47,10 @@ impl ClusterView<'_> {
             self.voters().count() > 0 && self.voters().all(|m| m.has_lost_its_data());
         // `--salvage` is harmless: `recover` ignores it if it finds an undamaged database and log after all.
         match is_all_damaged {
+            // `repair` recovers by itself if a log is whole, and the comparison advises a salvage otherwise.
+            _ if self.observation.stateful_set().is_some() => {
+                Command::run(Operation::CompareFiles, &self.direct_access())
+            }
             true => self.recover_command_with(" --dry-run --salvage"),
             false if self.is_in_compose() => self.recover_command_with(" --dry-run"),
             false => Command::run(Operation::CompareFiles, &self.direct_access()),

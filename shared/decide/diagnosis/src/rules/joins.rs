@@ -116,9 +116,7 @@ impl ClusterView<'_> {
         {
             return None;
         }
-        if member.replica().is_some() {
-            return Some("its pod belongs to the StatefulSet, but it is not in the member list");
-        }
+
         let peers = self.initial_peers(config);
         // Case 1: it has no data to lose. A failed join also shows this (see `JOIN_ERRORS`).
         if member.has_no_data() || member.has_failed_to_join() {

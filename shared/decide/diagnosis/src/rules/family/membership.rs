@@ -187,7 +187,10 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     if view.answering_cluster().is_none() {
         return;
     }
-    let unmatched = view.members.iter().filter(|m| is_unmatched(view, m));
+    let unmatched = view
+        .members
+        .iter()
+        .filter(|m| is_unmatched(view, m) && !(m.replica().is_some() && m.is_down()));
     // If there are at least as many unlisted machines as voters, the unlisted ones may be the original
     // cluster, and the cluster that answers may have started empty. It is then unsafe to join a machine that
     // may have data. This does not apply after `etcd-replace recover`, which leaves destroyed machines out of
@@ -209,9 +212,7 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         };
         let aliases = possible_aliases(view, member);
         let mut finding = UNLISTED_ADDRESS.finding(member.subject(), cause);
-        // A preStop hook routinely removes most pods of a StatefulSet. Their data is compared before they join.
-        let may_join =
-            !may_be_original_cluster || member.has_no_data() || member.replica().is_some();
+        let may_join = !may_be_original_cluster || member.has_no_data();
         if may_join && let Some(reason) = view.reason_to_join(member) {
             reason.clone_into(&mut finding.cause);
             let text =
@@ -221,10 +222,7 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 [],
             );
             finding = view.advise_replacement(finding.with_remedy(text), member);
-            finding = match member.replica() {
-                Some(_) => finding.with_severity(Severity::Degraded),
-                None => with_alternative_to_joining(finding, "Add it to the cluster.", leave_out),
-            };
+            finding = with_alternative_to_joining(finding, "Add it to the cluster.", leave_out);
         } else if !aliases.is_empty() {
             finding.cause += &format!("; it may be another address of {aliases}");
         } else if hangs || may_be_original_cluster {

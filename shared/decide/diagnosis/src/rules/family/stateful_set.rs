@@ -12,7 +12,7 @@ use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
     name: "StatefulSets",
-    rules: &[DAMAGED, PENDING, UNBOUND, FULL, MISSING, ROLLOUT],
+    rules: &[DAMAGED, UNLISTED, PENDING, UNBOUND, FULL, MISSING, ROLLOUT],
     check,
 };
 
@@ -33,6 +33,19 @@ const DAMAGED: Rule = Rule {
     need: Need::NewData,
     remedy: "Replace the member. It gets its data from the other members.",
     reference: "https://etcd.io/docs/v3.5/op-guide/data_corruption/",
+};
+
+const UNLISTED: Rule = Rule {
+    id: "pod-not-a-member",
+    title: "a pod of the StatefulSet is not a member",
+    severity: Severity::Degraded,
+    rank: rank::CAUSE + 11,
+    condition: "its etcd is down, and a quorum confirms that it is not in the member list",
+    authority: "etcd (member list)",
+    meaning: "It was removed, for example by a preStop hook, or has never joined.",
+    need: Need::NewData,
+    remedy: "Add it again. Its old data is compared with the cluster's, and set aside.",
+    reference: DOCUMENTATION,
 };
 
 const PENDING: Rule = Rule {
@@ -121,7 +134,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                     .with_commands(describe(view, "statefulset", &set.name)),
             );
         }
-        let finding = replica_failure(view, member).or_else(|| damage(view, member));
+        let finding = replica_failure(view, member)
+            .or_else(|| damage(view, member))
+            .or_else(|| unlisted(view, member));
         if finding.is_some() || view.is_crash_looping(member) || view.pod_failure(member).is_some()
         {
             failing.push(member.label());
@@ -164,6 +179,29 @@ fn damage(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
         }),
         member,
     ))
+}
+
+fn unlisted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let process = member.observed.process.as_ref()?;
+    // A pod that is being created may add itself, and one that is being deleted may not return.
+    let is_settled = process
+        .pod
+        .as_ref()
+        .is_some_and(|it| !it.deleting && it.phase != "Pending");
+    (member.listed().is_none()
+        && member.is_down()
+        && is_settled
+        && view.observation.has_current_list())
+    .then(|| {
+        let finding = UNLISTED.finding(
+            member.subject(),
+            "it was removed from the member list, or has never joined",
+        );
+        view.advise_replacement(
+            finding.with_evidence(evidence_source(process), &process.state_text),
+            member,
+        )
+    })
 }
 
 /// The fault of the member's pod or volume, which new data would not cure.
