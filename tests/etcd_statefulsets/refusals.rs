@@ -27,7 +27,7 @@ pub fn before_any_change(site: &Site<'_>) {
     site.user.expect(
         "kubectl etcd-health -A",
         4,
-        &["control-plane", &format!("{name}/etcd DEGRADED")],
+        &["control-plane", &format!("{name}/etcd degraded")],
     );
 
     site.kubectl(r#"patch role kubectl-etcd --type=json -p=[{"op":"remove","path":"/rules/3"}]"#);

@@ -139,6 +139,11 @@ pub trait MemberManager {
     /// Starts the process with the saved restart policy.
     async fn start(&self, saved: &MemberDefinition) -> Result<(), NodeError>;
 
+    /// Returns [`NodeView::pending_start`] without reading any file.
+    async fn pending_start(&self) -> Result<Option<String>, NodeError> {
+        Ok(None)
+    }
+
     /// Reverts what `write_join_settings` did under this stamp, while the member is stopped. A
     /// systemd service keeps this empty default, because `stop` removes its join settings.
     async fn undo_join_settings(

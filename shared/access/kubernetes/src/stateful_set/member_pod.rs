@@ -72,7 +72,16 @@ impl PodState {
         self.etcd.process.image.as_deref().unwrap_or_default()
     }
 
-    pub fn stopped_image(&self) -> String {
+    /// Whether the kubelet would delay the next start by more than ten seconds. It forgets a crash after ten minutes.
+    pub fn has_back_off(&self) -> bool {
+        let ended = self.status()["lastState"]["terminated"]["finishedAt"]
+            .as_str()
+            .and_then(|it| it.parse().ok());
+        self.status()["restartCount"].as_u64() > Some(1)
+            && ended.is_some_and(|it| jiff::Timestamp::now().duration_since(it).as_mins() < 10)
+    }
+
+    fn stopped_image(&self) -> String {
         format!("{}{STOPPED_SUFFIX}", self.image())
     }
 

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use base::stop_flag::StopFlag;
 use kubernetes::stateful_set::PodState;
 use machine::Machine;
-use model::{PodControl, ProcessState};
+use model::PodControl;
 use planner::{Refusal, RefusalId};
 use serde_json::json;
 
@@ -162,6 +162,10 @@ impl MemberManager for Replica {
         self.start_container().await
     }
 
+    async fn pending_start(&self) -> Result<Option<String>, NodeError> {
+        Ok(self.start_delay(&self.state().await?).await)
+    }
+
     async fn restore(&self, saved: &MemberDefinition) -> Result<(), NodeError> {
         if !saved.was_running {
             return Ok(());
@@ -183,10 +187,11 @@ impl MemberManager for Replica {
     async fn restart(&self) -> Result<(), NodeError> {
         let state = self.state().await?;
         // Members in different back-offs may never run at the same time. If the user may not delete pods, we wait.
-        if state.etcd.process.state == ProcessState::Restarting && self.may_recreate {
+        if state.has_back_off() && self.may_recreate {
             self.disable_stop_hook().await?;
+            self.set_removal_log_aside().await?;
             if self.runner.pod.recreate(&state).await.is_ok() {
-                return self.state().await.map(drop);
+                return Ok(());
             }
         }
         self.halt().await?;

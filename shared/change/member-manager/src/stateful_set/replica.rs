@@ -109,7 +109,7 @@ impl Replica {
         };
         let (log, pending_start) = (
             log.iter().map(String::as_str),
-            self.pending_start(&state).await,
+            self.start_delay(&state).await,
         );
         Ok(NodeView { place: runner.description().to_owned(), wording: self.wording(), runtime,
 runtime_text: pending_start.clone().filter(|_| runtime == RuntimeState::Stopped).unwrap_or_else(|| runtime_text(process)),
@@ -122,7 +122,7 @@ notes: vec!["The files are read through an ephemeral container, which stays in t
 ..NodeView::default() })
     }
 
-    async fn pending_start(&self, PodState { etcd, .. }: &PodState) -> Option<String> {
+    pub async fn start_delay(&self, PodState { etcd, .. }: &PodState) -> Option<String> {
         let now = Timestamp::now();
         if etcd.control() == PodControl::Starting {
             return Some(

@@ -185,9 +185,13 @@ impl Subject<'_> {
             kept_may_lag: follows && self.depth() == Depth::Recent,
             two_are_a_quorum: self.view.quorum.voters == 3,
         };
+        // An ordinary replacement has its snapshot instead, and adds no container to a healthy pod.
+        let may_use_pod = self.view.observation.stateful_set().is_some()
+            && (circumstances.sign.is_some()
+                || self.context.run().operation == engine::Kind::Restart);
         let mut result = None;
         for voter in self.voters() {
-            if let Some(kept) = self.files_of(voter).await
+            if let Some(kept) = self.files_of(voter, may_use_pod).await
                 && let Ok(judgement) = files.judge(outline, &kept, circumstances).await
             {
                 // Another voter's log may reach further back, or be the only one to record a forced start.
@@ -240,12 +244,10 @@ impl Subject<'_> {
         voters
     }
 
-    async fn files_of(&self, voter: &MemberView<'_>) -> Option<StoredData> {
+    async fn files_of(&self, voter: &MemberView<'_>, may_use_pod: bool) -> Option<StoredData> {
         let resolved = nodes::resolve_member(voter);
         let request = nodes::open_request(self.context, self.view.observation, &resolved);
-        // A replacement has its snapshot instead, and leaves the healthy pods alone.
-        let may_use_pod = self.view.observation.stateful_set().is_some()
-            && self.context.run().operation == engine::Kind::Restart;
+
         let node = nodes::try_open(self.context, &request, may_use_pod)
             .await
             .ok()??;

@@ -81,9 +81,7 @@ impl Recovery {
         };
         let activity = format!("waiting for {} to start", self.first_member().name());
         let started = self.context.wait_for(&activity, async || {
-            if node.view.joins_separately
-                && let Some(text) = node.manager.observe().await?.pending_start
-            {
+            if let Some(text) = node.manager.pending_start().await? {
                 return Err(ShownError::failed(text));
             }
             let error = match read().await {

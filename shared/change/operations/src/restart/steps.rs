@@ -139,10 +139,7 @@ impl Step<Restart> for Wait {
             .as_ref()
             .is_some_and(|it| it.missing_votes > 0);
         let cause = loop {
-            let pending = match restart.observation.stateful_set() {
-                Some(_) => node.manager.observe().await?.pending_start,
-                None => None,
-            };
+            let pending = node.manager.pending_start().await?;
             restart.observe(/* with_hashes */ false).await?;
             let view = restart.view();
             if let Some(text) = &pending {
