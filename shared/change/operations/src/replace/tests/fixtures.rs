@@ -131,6 +131,8 @@ pub fn state(members: Vec<MemberObservation>) -> TargetState {
             client_urls: vec!["https://10.0.0.2:2379".to_owned()],
         },
         node: NodeView {
+            joins_separately: false,
+            pending_start: None,
             wording: NodeWording::default(),
             place: "container \"etcd\" on here".to_owned(),
             runtime: RuntimeState::CrashLooping,

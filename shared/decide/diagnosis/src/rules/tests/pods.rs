@@ -36,6 +36,7 @@ fn in_pods() -> Observation {
         server: "https://10.0.0.1:6443".to_owned(),
         reachable: Some(Ok(())),
         etcd: Some(EtcdDeploymentSummary {
+            stateful_set: None,
             source: "kubeadm".to_owned(),
             distribution: Some(Distribution::Kubeadm),
             what: "kubeadm static pods".to_owned(),
