@@ -73,3 +73,37 @@ pub fn restart_and_rollback(site: &Site<'_>) {
     });
     assert_eq!(site.etcdctl("member list"), members);
 }
+
+/// Two wiped pods come back during a recovery, form a cluster and take a write.
+pub fn late_writes(site: &Site<'_>) {
+    site.corrupt(&[1, 2]);
+    kill_at(site, "recover --yes", &["start"], || ());
+    for member in [1, 2] {
+        for name in ["member", "wal"] {
+            std::fs::remove_dir_all(site.set.data_dir(member).join(name)).unwrap();
+        }
+    }
+    site.kubectl("delete pod etcd-1 etcd-2");
+    lab::eventually("a write", || {
+        site.set
+            .etcdctl_at(&site.set.url(1, 2379))
+            .unwrap()
+            .args(["put", "late-key", "x"])
+            .attempt()
+    });
+    site.user
+        .expect("kubectl etcd-replace resume -n other", 2, &["no run"]);
+    let text = site.user.expect_replace("resume", 3, &["late-key"]);
+    let command = lab::printed_commands(&text)
+        .find(|it| it.contains("--accept-data-loss"))
+        .unwrap();
+    site.user.expect(command, 0, &["given up"]);
+    // With its first ids, a wiped member now belongs to another cluster.
+    site.under_writer(|| {
+        site.set.wipe(2).unwrap();
+        site.wait_for_report("node etcd-2");
+        site.repair();
+    });
+    site.kubectl("scale statefulset etcd --replicas 2");
+    site.wait_for_report("back to 3 replicas");
+}

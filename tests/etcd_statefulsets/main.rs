@@ -34,6 +34,7 @@ const CASES: &[Case] = &[
     ("killed", Plain, 3, interruptions::killed_at_each_step),
     ("deleted", Plain, 3, interruptions::pod_deleted),
     ("recovery-killed", Plain, 3, interruptions::recovery),
+    ("late-writes", Tls, 3, interruptions::late_writes),
     ("refused", Plain, 3, refusals::before_any_change),
     ("pending", Plain, 3, refusals::pod_faults),
 ];

@@ -24,7 +24,7 @@ pub async fn continue_run(
     continuation: Continuation,
     printer: Printer,
 ) -> Result<u8, ShownError> {
-    let run = select_run(load_runs(&options.runs_dir)?, name)?;
+    let run = select_run(runs_for(&options, &access, name)?, name)?;
     let (options, access) = flags_of(run.as_ref(), options, access)?;
     let environment = environment(options, access.clone(), printer)?;
     let options = environment.options.clone();
@@ -86,7 +86,7 @@ pub async fn abandon(
     yes: bool,
     printer: Printer,
 ) -> Result<u8, ShownError> {
-    let run = select_run(load_runs(&options.runs_dir)?, Some(name))?;
+    let run = select_run(runs_for(&options, &access, Some(name))?, Some(name))?;
     let (options, access) = flags_of(run.as_ref(), options, access)?;
     let environment = environment(options, access, printer)?;
     cancel_on_interrupt(operations::abandon(environment, name, run.as_ref(), yes)).await
@@ -110,6 +110,32 @@ fn flags_of(
         }
     }
     Ok((options, access))
+}
+
+/// Leaves out the runs of other namespaces and StatefulSets, whose members often have the same names.
+fn runs_for(
+    options: &engine::Options,
+    access: &AccessArgs,
+    name: Option<&str>,
+) -> Result<Vec<Run>, ShownError> {
+    let differ = |a: &Option<String>, b: &Option<String>| a.is_some() && b.is_some() && a != b;
+    let (others, runs): (Vec<_>, _) = load_runs(&options.runs_dir)?.into_iter().partition(|run| {
+        stored_access_flags(run).is_ok_and(|it| {
+            differ(&it.kube.namespace, &access.kube.namespace)
+                || differ(&it.kube.statefulset, &access.kube.statefulset)
+        })
+    });
+    match others.iter().find(|run| Some(run.run.as_str()) == name) {
+        Some(run) => Err(ShownError::usage(format!(
+            "run {} belongs to another namespace or StatefulSet",
+            run.run
+        ))
+        .with_hint(format!(
+            "pass its own flags: {}",
+            run.access_flags.join(" ")
+        ))),
+        None => Ok(runs),
+    }
 }
 
 /// Selects the unfinished run called `name`, any run with that id, or without `name` the only unfinished run.

@@ -445,6 +445,17 @@ impl Commands<'_> {
                 ),
             ];
         }
+        if let Some((namespace, pod)) = process.replica().and(process.name.split_once('/')) {
+            let exec = self.kubectl(&format!(
+                "exec --namespace {} {} --",
+                quote(namespace),
+                quote(pod)
+            ));
+            return vec![
+                format!("(umask 077; {exec} cat {remote_path} > {output})"),
+                format!("{exec} rm {remote_path}"),
+            ];
+        }
         let node = member.node.as_ref().map(|node| node.name.as_str());
         let node = self.ssh_host(process).or(node);
         let read = self.on_node(node, &format!("cat {remote_path}"));

@@ -15,6 +15,8 @@ pub struct StatefulSetFacts {
     pub replicas: u64,
     /// Whether the controller restarts more pods as soon as all are ready.
     pub is_rolling_out: bool,
+    /// Whether a pod is only created once the earlier ones are ready.
+    pub starts_pods_in_order: bool,
     /// The headless Service, if it gives a pod no DNS name until the pod is ready.
     pub unpublished_service: Option<String>,
     /// The pods that should exist and do not.

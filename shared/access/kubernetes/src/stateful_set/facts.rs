@@ -91,6 +91,7 @@ pub(super) fn from_objects(
     let (replicas, strategy) = (number(&spec["replicas"]), &spec["updateStrategy"]);
     let mut facts = StatefulSetFacts {
         replicas,
+        starts_pods_in_order: spec["podManagementPolicy"] != "Parallel",
         ..Default::default()
     };
     for position in 0..replicas.min(100) {

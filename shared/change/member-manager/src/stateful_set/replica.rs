@@ -133,7 +133,11 @@ notes: vec!["The files are read through an ephemeral container, which stays in t
                     .map(|it| it.duration_since(now).as_secs())
                 {
                     Some(seconds @ 1..) => {
-                        format!("waiting for the kubelet, whose back-off ends in {seconds} s")
+                        // Without a terminal, each new text is a line of output.
+                        format!(
+                            "waiting for the kubelet, whose back-off ends within {} s",
+                            seconds.unsigned_abs().next_multiple_of(10)
+                        )
                     }
                     _ => "waiting for the kubelet to start the container".to_owned(),
                 },

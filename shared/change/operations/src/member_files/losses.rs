@@ -18,6 +18,10 @@ pub(crate) fn save(context: &Context, differences: &[Difference]) -> Result<(), 
     Ok(())
 }
 
+pub(crate) fn load(run: &Run) -> Vec<Difference> {
+    run.read_json(FILE).unwrap_or_default()
+}
+
 /// The line of a report about the saved list.
 pub(crate) fn fact(run: &Run) -> Option<(&'static str, String)> {
     let differences: Vec<Difference> = run.read_json(FILE).ok()?;

@@ -220,6 +220,64 @@ impl Recovery {
         }
     }
 
+    /// Asks for consent if a stopped member has taken writes since the source was chosen. Pods that are
+    /// deleted during a recovery come back, and can form a cluster of their own.
+    pub(super) async fn check_late_writes(
+        &mut self,
+        position: usize,
+    ) -> Result<(), engine::Failure> {
+        let (name, (_, workspace)) = (
+            self.members[position].name().to_owned(),
+            self.members[position].node_and_workspace()?,
+        );
+        if !self.has_log_changed(position).await? || workspace.log_modified().await?.is_none() {
+            return Ok(());
+        }
+        let data = StoredData::new(
+            &name,
+            Some(workspace.machine.clone()),
+            workspace.paths.location(),
+        );
+        let kept = StoredData::local("the recovered data", &self.recovered_data()?.snapshot);
+        let containment = containment(&data, &kept, false).await;
+        self.context.write_event(Event::Compared {
+            member: name.clone(),
+            containment: containment.clone(),
+        })?;
+        if containment == Containment::Contained {
+            return Ok(());
+        }
+        self.doubt_result(vec![name.clone()]);
+        let mut listed = losses::load(&self.context.run());
+        let found = Vec::from_iter(data.difference(&kept).await.ok());
+        if !containment.needs_consent()
+            || found
+                .iter()
+                .any(|new| new.a.keys == 0 || listed.iter().any(|old| old.has_keys_of(new)))
+        {
+            return Ok(());
+        }
+        if !self.record.choices.accept_data_loss {
+            let sentence = format!(
+                "{name} has run since the recovery read its data, and has writes that may be nowhere else"
+            );
+            let choice = planner::Choice::new(
+                "Set its data aside, and join it to the recovered cluster.",
+                [format!("{} --accept-data-loss", self.context.resume_command()).into()],
+            );
+            let refusal = Refusal::new(
+                planner::RefusalId::NewerDataExists,
+                sentence,
+                "The recovered cluster is running without it. Writes cannot be merged, so repeat those that you need.",
+            );
+            return engine::refuse(
+                refusal.with_choices(vec![losses::with_differences(choice, &found)]),
+            );
+        }
+        listed.extend(found);
+        Ok(losses::save(&self.context, &listed)?)
+    }
+
     /// Compares the stopped members with the data that was actually recovered, and writes the results to the
     /// journal. Returns the members in which only this comparison has found writes of their own.
     pub(super) async fn compare_with_result(

@@ -49,7 +49,17 @@ impl Recovery {
         {
             return Ok(());
         }
-        refuse(self.working_cluster_refusal(&view, evidence.is_some()))
+        let mut refusal = self.working_cluster_refusal(&view, evidence.is_some());
+        if self.resumed_in.is_some() {
+            // The health check would only advise to resume this run again.
+            refusal.remedy =
+                "The quorum has returned, so roll this recovery back, and then check the cluster."
+                    .to_owned();
+            refusal
+                .commands
+                .insert(0, self.context.rollback_command().into());
+        }
+        refuse(refusal)
     }
 
     fn working_cluster_refusal(&self, view: &ClusterView<'_>, were_files_read: bool) -> Refusal {

@@ -19,7 +19,6 @@ use member_manager::MemberDefinition;
 use member_manager::view::RuntimeState;
 use model::{AlarmKind, Observation, REVISION_BUMP};
 use planner::RefusalId;
-use recovery::{Loss, Uncertainty};
 
 use super::Recovery;
 use super::member::{Member, Node};
@@ -153,13 +152,8 @@ impl Recovery {
                 }
             }
         }
-        if let Some(data) = &mut self.record.data
-            && data.loss == Loss::None
-            && !with_changed_log.is_empty()
-        {
-            data.loss = Loss::Unknown {
-                reason: Uncertainty::LogsChanged(with_changed_log),
-            };
+        if !with_changed_log.is_empty() {
+            self.doubt_result(with_changed_log);
         }
         Ok(())
     }
@@ -187,8 +181,10 @@ impl Recovery {
             let cluster = self.observe_new_cluster().await?;
             if earlier_run.is_none() && !self.has_new_data(node) {
                 node.manager.stop().await?;
+                Box::pin(self.check_late_writes(position)).await?;
                 self.set_aside(position).await?;
             }
+            let (node, _) = self.members[position].node_and_workspace()?;
             let joiner = Joiner {
                 target: self.members[position].record.target.clone(),
                 node: Rc::clone(&node.manager),

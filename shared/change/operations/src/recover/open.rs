@@ -51,6 +51,8 @@ impl Recovery {
             .choices
             .destroyed
             .extend_from_slice(decisions.destroyed);
+        // The earlier consent was for the source. It does not cover what old members have taken since.
+        record.choices.accept_data_loss &= record.step < engine::StepId::Start;
         record.choices.accept_data_loss |= decisions.accept_data_loss;
         record.choices.auth_was_off |= decisions.auth_was_off;
         reach_nodes_of(run, &mut environment);

@@ -179,7 +179,7 @@ impl Recovery {
         refuse(refusal)
     }
 
-    fn doubt_result(&mut self, changed: Vec<String>) {
+    pub(super) fn doubt_result(&mut self, changed: Vec<String>) {
         if let Some(data) = self.record.data.as_mut().filter(|it| it.loss == Loss::None) {
             data.loss = Loss::Unknown {
                 reason: Uncertainty::LogsChanged(changed),

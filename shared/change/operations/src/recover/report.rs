@@ -150,7 +150,7 @@ impl Recovery {
                 "The cluster cannot tolerate a failure until it has three members.".to_owned(),
             );
         }
-        if *loss != Loss::None {
+        if *loss != Loss::None && self.observation.stateful_set().is_none() {
             next.push("On Kubernetes, restart the kubelets so that they stop pods which the restored data does not contain.".to_owned());
         }
         let cleanups = members

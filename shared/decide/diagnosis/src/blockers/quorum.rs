@@ -145,6 +145,11 @@ impl ClusterView<'_> {
             commands.push(self.recover_dry_run_command());
             return Remedy::new(Need::Quorum, [], text, commands);
         }
+        let logged_ids = Vec::from_iter(may_have_data.iter().filter_map(|m| m.logged_cluster()));
+        if logged_ids.windows(2).any(|pair| pair[0] != pair[1]) {
+            let text = "Compare the members' files with this dry run, because their logs name different clusters.";
+            return Remedy::new(Need::Quorum, [], text, [self.recover_dry_run_command()]);
+        }
         self.restart_remedy(&may_have_data)
     }
 

@@ -194,7 +194,8 @@ impl<'a> ClusterView<'a> {
     /// Whether the log on the member's node shows that it is not running as a member of this cluster.
     pub(crate) fn logs_another_cluster(&self, member: &MemberView<'_>) -> bool {
         let ids = member.logged_cluster().zip(self.observation.cluster_id);
-        member.is_seen_on_node() && ids.is_some_and(|(logged, cluster)| logged != cluster)
+        (member.is_seen_on_node() || member.replica().is_some())
+            && ids.is_some_and(|(logged, cluster)| logged != cluster)
     }
 
     /// Whether the operator must choose which data to keep. Either no healthy majority shares any of several

@@ -86,7 +86,8 @@ fn unhealthy_findings(
                 && id(it) != "tls-expired"
                 && it.last.text.contains("rejected connection")
                 && certificates::have_separate_peer_ca(view))
-            || (has_exited && id(it) == "bind-addr" && member.has_listen_addresses())
+            // A pod has no DNS name while it does not exist.
+|| (id(it) == "net-dns" && view.members.iter().any(|peer| view.lacks_pod(peer))) || (has_exited && id(it) == "bind-addr" && member.has_listen_addresses())
             || (is_renewed && id(it) == "tls-expired" && !log.is_crash_cause(it))
     };
     let has_crashed = log.all_findings().any(|it| log.is_crash_cause(it));
@@ -154,6 +155,7 @@ fn rank_as_explanation(
     let is_slowness_irrelevant = id(log_finding).starts_with("slow-")
         && (view.waits_for_quorum(member)
             || member.process_state() == ProcessState::Exited
+            || (member.process_state() == ProcessState::Restarting && member.replica().is_some())
             || member.no_response_error(&out_of_reach).is_some());
     // A failed handshake does not end the process.
     let is_tls_irrelevant = ["tls-unknown-ca", "tls-bad-cert"].contains(&id(log_finding))

@@ -91,10 +91,10 @@ const MISSING: Rule = Rule {
     id: "pod-missing",
     title: "the member's pod does not exist",
     severity: Severity::Degraded,
-    rank: rank::STATE + 9,
-    condition: "the StatefulSet should have a pod with the name of the member, and has none",
+    rank: rank::CAUSE + 12,
+    condition: "the member has the name of a pod of the StatefulSet, and there is no such pod",
     authority: "Kubernetes",
-    meaning: "The controller cannot create it, or waits until an earlier pod is ready.",
+    meaning: "The StatefulSet was scaled down, or the controller cannot create the pod or waits for an earlier one.",
     need: Need::Attention,
     remedy: "Check the events of the StatefulSet.",
     reference: DOCUMENTATION,
@@ -119,6 +119,21 @@ impl<'a> MemberView<'a> {
     }
 }
 
+impl ClusterView<'_> {
+    /// Whether the member has the name of a pod of the StatefulSet, and that pod does not exist.
+    pub(super) fn lacks_pod(&self, member: &MemberView<'_>) -> bool {
+        let ordinal = self.observation.stateful_set().and_then(|set| {
+            member
+                .label()
+                .strip_prefix(&set.name)?
+                .strip_prefix('-')?
+                .parse::<u64>()
+                .ok()
+        });
+        ordinal.is_some() && member.observed.process.is_none() && !member.observed.answered()
+    }
+}
+
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let Some(set) = view.observation.stateful_set() else {
         return;
@@ -126,14 +141,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let source = format!("StatefulSet {}", set.name);
     let mut failing = Vec::new();
     for member in view.members.iter().filter(|it| !it.observed.answered()) {
-        if set.missing_pods.iter().any(|it| it == member.label()) {
-            findings.push(
-                MISSING
-                    .finding(member.subject(), "the controller has not created it")
-                    .with_evidence(&source, format!("it has {} replicas", set.replicas))
-                    .with_commands(describe(view, "statefulset", &set.name)),
-            );
-        }
+        findings.extend(missing_pod(view, member));
         let finding = replica_failure(view, member)
             .or_else(|| damage(view, member))
             .or_else(|| unlisted(view, member));
@@ -165,6 +173,38 @@ fn describe(view: &ClusterView<'_>, kind: &str, name: &str) -> Option<Command> {
         namespace,
         name,
     ]))))
+}
+
+fn missing_pod(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let set = view
+        .observation
+        .stateful_set()
+        .filter(|set| view.lacks_pod(member) && set.replicas > 0)?;
+    let finding = |cause| {
+        MISSING.finding(member.subject(), cause).with_evidence(
+            format!("StatefulSet {}", set.name),
+            format!("`replicas` is {}", set.replicas),
+        )
+    };
+    Some(if !set.missing_pods.iter().any(|it| it == member.label()) {
+        let claims = view
+            .commands()
+            .kubectl(&join(["get", "pvc", "--namespace", &set.namespace]));
+        let finding = finding("the StatefulSet has fewer replicas than the cluster has members")
+            .with_remedy(format!(
+                "If its volume claim still exists, scale the StatefulSet back to {} replicas.",
+                view.listed().count()
+            ));
+        view.advise_removal_if_gone(finding.with_command(Command::read(claims)), member)
+    } else if set.starts_pods_in_order && !view.quorum_holds() {
+        finding("under the policy OrderedReady it waits for an earlier pod, which may need a quorum to become ready").with_remedy("Delete the StatefulSet with `--cascade=orphan`, which keeps its pods and claims, and create it again with `podManagementPolicy: Parallel`.")
+    } else {
+        finding("the controller has not created it").with_commands(describe(
+            view,
+            "statefulset",
+            &set.name,
+        ))
+    })
 }
 
 fn damage(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
