@@ -35,6 +35,7 @@ jobs:
           - soak faults-3.5
           - soak released-runs
           - soak released-runs-kubeadm
+          - soak statefulsets
           - soak replace-pairs
           - soak kubeadm-requests
           - soak kubeadm-steps

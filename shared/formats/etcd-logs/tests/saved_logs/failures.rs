@@ -73,7 +73,7 @@ const FAILURES: &[(&str, Verdict, &str, &str)] = &[
         "statefulset-removed",
         Damaged,
         "member-removed",
-        "etcdctl member add",
+        "kubectl etcd-health --namespace",
     ),
     (
         "address-changed",
@@ -133,7 +133,7 @@ fn a_live_check_finds_the_same_cause() {
 }
 
 #[test]
-fn an_unsupported_platform_gets_none_of_our_commands() {
+fn a_workload_gets_no_command_for_the_control_plane() {
     let bitnami = start(0, "db-etcd-0", "3.5.19")
         .replace(r#""name""#, r#""data-dir":"/bitnami/etcd/data","name""#);
     for log in [
@@ -142,9 +142,14 @@ fn an_unsupported_platform_gets_none_of_our_commands() {
         bitnami + &read_failure_log("no-leader").replace("2027-03-03", "2027-03-04"),
     ] {
         let report = report(&log);
-        assert!(report.contains("not a supported platform"), "{report}");
         assert!(
-            !report.contains("kubectl etcd-") && !report.contains("k3s"),
+            report.contains("kubectl etcd-health --namespace"),
+            "{report}"
+        );
+        assert!(
+            report.matches("kubectl etcd-").count()
+                == report.matches("kubectl etcd-health --namespace").count()
+                && !report.contains("k3s"),
             "{report}"
         );
     }
