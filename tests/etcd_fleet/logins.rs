@@ -188,3 +188,23 @@ fn an_expired_oidc_token_is_renewed_and_saved() {
     assert_eq!(saved.matches(RENEWED_ID_TOKEN).count(), 2, "{saved}");
     assert_eq!(saved.matches("rotated").count(), 2, "{saved}");
 }
+
+#[test]
+fn a_plugin_runs_once_unless_its_token_has_expired() {
+    let calls = |script: &str| {
+        let mut workstation = Workstation::new().unwrap();
+        add(&mut workstation, "only", &plugin(script, "IfAvailable"));
+        lab::assert_contains(&health(&workstation, &["--context=only"]).text(), "EKS");
+        fs::read_to_string(workstation.path("calls"))
+            .unwrap()
+            .lines()
+            .count()
+    };
+    assert_eq!(calls(LOG_IN), 1);
+    let expired =
+        json!({ "status": { "token": "old", "expirationTimestamp": "2020-01-01T00:00:00Z" } });
+    assert_eq!(
+        calls(&format!("[ -e calls ] || CREDENTIAL='{expired}'; {LOG_IN}")),
+        2
+    );
+}

@@ -2,7 +2,6 @@
 
 //! Logs in to an API server, and creates the clients for it.
 
-use std::io::IsTerminal as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -15,9 +14,9 @@ use kube::client::{Body, ClientBuilder};
 use kube::{Client, Config};
 use tower::Service;
 
-use super::error::PLUGIN;
+use super::credential_plugin::{Plugin, Terminal};
 use super::kubeconfig::ResolvedContext;
-use super::{credential_plugin, kuberc, oidc};
+use super::{kuberc, oidc};
 use crate::{Fleet, KubeError};
 
 /// The kubectl flags that select a cluster and a user.
@@ -59,11 +58,6 @@ pub struct KubeTarget {
     /// denial is put down to an API server with stale roles, and is retried.
     pub(crate) has_run_helper: Arc<AtomicBool>,
 }
-
-/// How long a credential plugin may take with a terminal, where it can prompt.
-const INTERACTIVE_LOGIN_TIMEOUT: Duration = Duration::from_secs(180);
-/// How long a credential plugin may take without a terminal.
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The kubeconfig's settings for an API server, before any plugin has run or any request is sent.
 pub struct KubeLogin {
@@ -127,49 +121,28 @@ impl KubeLogin {
         }
         // As in kubectl, a stored token takes precedence over a plugin.
         let has_token = user.token.is_some() || user.token_file.is_some();
-        let exec = user.exec.as_ref().filter(|_| !has_token);
-        let Some(program) = exec.and_then(|exec| exec.command.clone()) else {
+        // Removing the plugin from `user` keeps kube from running it.
+        let Some(exec) = user.exec.take().filter(|_| !has_token) else {
             return self.into_target();
         };
+        let program = exec.command.clone().unwrap_or_default();
         let failed = |why: String| no_credentials(format!("{why} (command: {program:?})"));
-        let timed_out = |limit: Duration| {
-            failed(format!(
-                "{PLUGIN} did not finish within {limit:?} and may be waiting for a login"
-            ))
-        };
         kuberc::check(&program).map_err(failed)?;
-        // With many contexts, run the plugin here without a terminal. Removing it from `user` keeps kube
-        // from running it again.
-        if let Some(exec) = user.exec.take_if(|_| self.options.fleet.is_some()) {
-            let fetch = credential_plugin::fetch(&program, exec, user);
-            tokio::time::timeout(LOGIN_TIMEOUT, fetch)
-                .await
-                .map_err(|_| timed_out(LOGIN_TIMEOUT))?
-                .map_err(failed)?;
-            return self.into_target();
-        }
-        let limit = if std::io::stdin().is_terminal() {
-            INTERACTIVE_LOGIN_TIMEOUT
+        let terminal = if self.options.fleet.is_some() {
+            Terminal::Withheld
         } else {
-            LOGIN_TIMEOUT
+            Terminal::Shared
         };
-        let runtime = tokio::runtime::Handle::current();
-        let (sender, receiver) = tokio::sync::oneshot::channel();
-        // kube runs the plugin while it creates a client, and waits without a deadline. Use a plain thread:
-        // on one of the runtime's threads, a plugin that hangs would keep this process from exiting.
-        std::thread::spawn(move || {
-            let _entered = runtime.enter();
-            drop(sender.send(self.into_target()));
-        });
-        match tokio::time::timeout(limit, receiver).await {
-            Ok(Ok(Err(KubeError::NoCredentials { why, .. }))) => Err(failed(why)),
-            Ok(Ok(target)) => target,
-            Ok(Err(_thread_died)) => Err(failed(format!("{PLUGIN} ended unexpectedly"))),
-            Err(_elapsed) => Err(timed_out(limit)),
-        }
+        let plugin = Plugin::of(self.context.as_deref(), exec, terminal).await;
+        plugin.log_in(user).await.map_err(failed)?;
+        let target = self.into_target()?;
+        Ok(KubeTarget {
+            client: Arc::clone(&plugin).authorize(target.client),
+            streaming_client: plugin.authorize(target.streaming_client),
+            ..target
+        })
     }
 
-    /// Creates both clients. Blocks while kube runs the credential plugin, if `config` has one.
     fn into_target(self) -> Result<KubeTarget, KubeError> {
         let server = self.server;
         let mut without_timeouts = self.config.clone();
