@@ -55,12 +55,7 @@ impl LocalMachine {
     async fn helper_command(&self, arguments: &[&str]) -> io::Result<Command> {
         let load = async || {
             let binary = self.source.load_binary(std::env::consts::ARCH);
-            // Kernels before 6.3 reject EXEC. Later ones can require it (vm.memfd_noexec).
-            let memory = memfd_create(HELPER_NAME, MemfdFlags::CLOEXEC | MemfdFlags::EXEC)
-                .or_else(|_| memfd_create(HELPER_NAME, MemfdFlags::CLOEXEC))?;
-            let mut file = File::from(memory);
-            file.write_all(&binary.map_err(io::Error::other)?)?;
-            io::Result::Ok(file)
+            executable_file(&binary.map_err(io::Error::other)?)
         };
         let file = self.helper.get_or_try_init(load).await?;
         let mut command = Command::new(format!("/proc/self/fd/{}", file.as_raw_fd()));
@@ -153,7 +148,11 @@ impl Machine for LocalMachine {
         let mut stdin = File::from(memfd_create("input", MemfdFlags::CLOEXEC)?);
         stdin.write_all(input)?;
         stdin.rewind()?;
-        let mut command = self.helper_command(arguments).await?;
+        // The input can be a program, for which `buffer` makes an executable file.
+        let length = input.len().to_string();
+        let mut command = self
+            .helper_command(&[&["buffer", &length, "--"], arguments].concat())
+            .await?;
         output(command.stdin(stdin), arguments).await
     }
 
@@ -169,6 +168,40 @@ impl Machine for LocalMachine {
         }
         Ok(line)
     }
+}
+
+/// Kernels before 6.3 reject EXEC. With vm.memfd_noexec, the value 1 requires it, and 2 forbids it.
+fn executable_file(program: &[u8]) -> io::Result<File> {
+    use rustix::fs::{Mode, OFlags, StatVfsMountFlags};
+    let on_disk = |directory| {
+        let file = rustix::fs::open(
+            directory,
+            OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC,
+            Mode::RWXU,
+        )
+        .ok()?;
+        (!rustix::fs::fstatvfs(&file)
+            .ok()?
+            .f_flag
+            .contains(StatVfsMountFlags::NOEXEC))
+        .then_some(file)
+    };
+    let mut file = File::from(
+        match memfd_create(HELPER_NAME, MemfdFlags::CLOEXEC | MemfdFlags::EXEC) {
+            Err(rustix::io::Errno::ACCESS) => ["/run", "/dev/shm", "/var/lib", "/root", "/tmp"]
+                .into_iter()
+                .find_map(on_disk)
+                .ok_or_else(|| {
+                    io::Error::other(
+                        "vm.memfd_noexec is 2, and no temporary directory allows executables",
+                    )
+                })?,
+            created => created.or_else(|_| memfd_create(HELPER_NAME, MemfdFlags::CLOEXEC))?,
+        },
+    );
+    file.write_all(program)?;
+    // A file on a disk cannot be executed while it is open for writing.
+    File::open(format!("/proc/self/fd/{}", file.as_raw_fd()))
 }
 
 async fn output(command: &mut Command, words: &[&str]) -> io::Result<CommandOutput> {

@@ -108,19 +108,55 @@ pub fn real_path(path: &CStr, _: Command) -> Result<()> {
 /// `buffer BYTES`: reads that many bytes into memory and makes them the standard input of the
 /// commands that follow, so that a dropped connection cannot make one of them write half a file.
 pub fn buffer(_: &CStr, args: Command) -> Result<()> {
-    let file = rustix::fs::memfd_create(c"input", MemfdFlags::CLOEXEC)?;
     let mut left = number(args, 1)?;
     let mut buffer = [0; 65536];
-    while left > 0 {
+    let mut file = None;
+    let file = loop {
         let part = &mut buffer[..left.min(65536) as usize];
-        super::agent::read_stdin(part)?
+        (part.is_empty() || super::agent::read_stdin(part)?)
             .then_some(())
             .ok_or(Errno::IO)?;
-        files::write_all(&file, part)?;
+        let open = file.map_or_else(|| unnamed_file(part), Ok)?;
+        files::write_all(&open, part)?;
         left -= part.len() as u64;
+        if left == 0 {
+            break open;
+        }
+        file = Some(open);
+    };
+    rustix::stdio::dup2_stdin(file)?;
+    // A file on a disk cannot be executed while it is open for writing.
+    rustix::stdio::dup2_stdin(rustix::fs::open(
+        c"/proc/self/fd/0",
+        OFlags::RDONLY,
+        Mode::empty(),
+    )?)
+}
+
+/// Creates a file for the input that begins with `start`. Only a program may leave the memory, because other input can be secret.
+fn unnamed_file(start: &[u8]) -> Result<rustix::fd::OwnedFd> {
+    let in_memory = |flags| rustix::fs::memfd_create(c"input", MemfdFlags::CLOEXEC | flags);
+    if !start.starts_with(b"\x7fELF") {
+        return in_memory(MemfdFlags::empty());
     }
-    rustix::fs::seek(&file, SeekFrom::Start(0))?;
-    rustix::stdio::dup2_stdin(file)
+    // Kernels before 6.3 reject EXEC. With vm.memfd_noexec, the value 1 requires it, and 2 forbids it.
+    match in_memory(MemfdFlags::EXEC) {
+        Err(Errno::ACCESS) => [c"/var/lib", c"/root", c"/run", c"/dev/shm", c"/tmp"]
+            .into_iter()
+            .find_map(|directory| {
+                let file = rustix::fs::open(
+                    directory,
+                    OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC,
+                    Mode::RWXU,
+                )
+                .ok()?;
+                let flags = rustix::fs::fstatvfs(&file).ok()?.f_flag;
+                (!flags.contains(rustix::fs::StatVfsMountFlags::NOEXEC)).then_some(file)
+            })
+            .ok_or(Errno::ACCESS),
+        Err(_) => in_memory(MemfdFlags::empty()),
+        file => file,
+    }
 }
 
 /// `detach NAME COMMAND…`: runs a command under the process name NAME, in a session of its own that
