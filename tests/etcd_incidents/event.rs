@@ -131,7 +131,16 @@ impl Site {
                     self.apply(event);
                 }
                 let (name, url) = (&self.lab.node(node).name, self.lab.node(node).peer_url());
-                self.etcdctl(&["member", "add", name, "--peer-urls", &url]);
+                let settings = self.etcdctl(&["member", "add", name, "--peer-urls", &url]);
+                let peers = settings
+                    .lines()
+                    .find(|it| it.starts_with("ETCD_INITIAL_CLUSTER="))
+                    .unwrap()
+                    .replace('"', "");
+                self.shell(
+                    node,
+                    &format!("sed -i 's|ETCD_INITIAL_CLUSTER=.*|{peers}|' /etc/etcd/etcd.env"),
+                );
                 self.shell(node, "sed -i s/STATE=new/STATE=existing/ /etc/etcd/etcd.env; systemctl start --no-block etcd");
                 self.lab.wait_healthy().unwrap();
             }

@@ -347,3 +347,22 @@ fn two_restored_members_beside_damaged_files() {
     ];
     Site::after("mixed-salvage", &events).repair_and_check(|count| count - 1);
 }
+
+#[test]
+fn stopped_members_that_joined_as_learners() {
+    let mut site = Site::on(
+        lab::ServiceLab::grown("grown", 3).unwrap(),
+        &[Write, Kill(0), Kill(1), Kill(2)],
+    );
+    // As on a restarted k3s server, no settings list the members.
+    for node in crate::site::NODES {
+        site.shell(node, "sed -i /INITIAL_CLUSTER=/d /etc/etcd/etcd.env");
+    }
+    assert_lacks(
+        &site
+            .user
+            .expect_replace("repair --yes", 0, &["restart", "all 3 voting members"]),
+        "recovered",
+    );
+    assert_eq!(site.repair_and_check(|_| 0), [""; 0]);
+}

@@ -22,8 +22,11 @@ fn seeded() {
         for seed in first.parse::<u64>().unwrap()..=last.parse().unwrap() {
             scenarios.run(&format!("seed {seed}"), || {
                 let mut random = fastrand::Rng::with_seed(seed);
-                let mut site =
-                    site::Site::after(&format!("seed{seed}"), &generator::incident(&mut random));
+                let (name, events) = (format!("seed{seed}"), generator::incident(&mut random));
+                let mut site = match seed % 4 {
+                    3 => site::Site::on(lab::ServiceLab::grown(&name, 3).unwrap(), &events),
+                    _ => site::Site::after(&name, &events),
+                };
                 site.repair_and_check(|count| random.usize(..count));
             });
         }

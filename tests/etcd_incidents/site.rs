@@ -20,8 +20,14 @@ pub struct Site {
 
 impl Site {
     pub fn after(name: &str, events: &[Event]) -> Self {
+        Self::on(
+            ServiceLab::with_short_elections(name, &[Style::Etcdadm; 3]).unwrap(),
+            events,
+        )
+    }
+
+    pub fn on(lab: ServiceLab, events: &[Event]) -> Self {
         println!("incident: {events:?}");
-        let lab = ServiceLab::with_short_elections(name, &[Style::Etcdadm; 3]).unwrap();
         let mut user = User::new(
             "--ssh n1 --ssh n2 --ssh n3".to_owned(),
             &lab.directory().join("bin"),

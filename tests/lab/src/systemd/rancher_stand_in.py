@@ -217,6 +217,9 @@ def pod_processes(program):
 
 
 def run_pods():
+    # RKE2 imports its image archives before it starts the kubelet (rke2#797).
+    if (delay := Path("/run/import-delay")).exists():
+        time.sleep(int(delay.read_text()))
     """RKE2: the pods have their own cgroup and logs, and outlive the service (rke2 pkg/rke2/spc.go)."""
     POD_GROUP.mkdir(exist_ok=True)
     enter_group = lambda: (POD_GROUP / "cgroup.procs").write_text("0")

@@ -16,6 +16,14 @@ use crate::teardown;
 use crate::test_run::TestRun;
 use crate::wait::{self, PATIENCE, at_once};
 
+const SHORT_ELECTIONS: &str = "sed -i -e /HEARTBEAT/d -e /ELECTION/d /etc/etcd/etcd.env; ";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Origin {
+    Founded,
+    Grown,
+}
+
 /// An etcd cluster whose members are systemd services. Dropping it takes it down.
 ///
 /// Nodes are addressed by index, and an index without a node panics.
@@ -34,22 +42,63 @@ pub struct ServiceLab {
 impl ServiceLab {
     /// Starts a healthy cluster with data, with one node for each style.
     pub fn up(name: &str, styles: &[Style]) -> Result<Self> {
-        Self::start(name, styles, "")
+        Self::start(name, styles, "", Origin::Founded)
     }
 
     /// Like [`Self::up`], with etcd's default timeouts on the nodes of [`Style::Etcdadm`].
     pub fn with_short_elections(name: &str, styles: &[Style]) -> Result<Self> {
+        Self::start(name, styles, SHORT_ELECTIONS, Origin::Founded)
+    }
+
+    /// Like [`Self::with_short_elections`], but all except the first member join as learners, as under kubeadm.
+    /// They run etcd 3.5.16, which stores neither their names nor their promotion.
+    pub fn grown(name: &str, members: usize) -> Result<Self> {
         Self::start(
             name,
-            styles,
-            "sed -i -e /HEARTBEAT/d -e /ELECTION/d /etc/etcd/etcd.env; ",
+            &vec![Style::Etcdadm; members],
+            SHORT_ELECTIONS,
+            Origin::Grown,
         )
     }
 
-    fn start(name: &str, styles: &[Style], before_start: &str) -> Result<Self> {
+    fn join(&self, index: usize, start: &str) -> Result<()> {
+        let node = self.node(index);
+        let change = |words: &[&str]| {
+            wait::until("a change of the members", PATIENCE, || {
+                self.etcdctl(0).arg("member").args(words).attempt()
+            })
+        };
+        let peers = Vec::from_iter(
+            self.nodes[..=index]
+                .iter()
+                .map(|it| format!("{}={}", it.name, it.peer_url())),
+        );
+        let mut edit = format!("s|INITIAL_CLUSTER=.*|INITIAL_CLUSTER={}|", peers.join(","));
+        if index > 0 {
+            change(&[
+                "add",
+                &node.name,
+                "--learner",
+                "--peer-urls",
+                &node.peer_url(),
+            ])?;
+            edit += "; s/STATE=new/STATE=existing/";
+        }
+        self.shell(
+            index,
+            &format!("sed -i '{edit}' /etc/etcd/etcd.env; {start}"),
+        )?;
+        for learner in self.member_list(0)?.iter().filter(|it| it.is_learner) {
+            change(&["promote", &learner.hex()])?;
+        }
+        Ok(())
+    }
+
+    fn start(name: &str, styles: &[Style], before_start: &str, origin: Origin) -> Result<Self> {
         ensure_tools()?;
         let binaries = EtcdBinaries::of(&match EtcdRelease::default() {
             given @ EtcdRelease::Directory(_) => given,
+            _ if origin == Origin::Grown => EtcdRelease::Trixie,
             _ => EtcdRelease::Sid,
         })?;
         let run = TestRun::current();
@@ -104,6 +153,8 @@ impl ServiceLab {
             if style.joins_itself() {
                 // Servers join one at a time.
                 lab.shell(index, &enable)?;
+            } else if origin == Origin::Grown {
+                lab.join(index, &format!("{before_start}{enable}"))?;
             } else {
                 let events = if *style == Style::Kubespray {
                     "etcd-events"

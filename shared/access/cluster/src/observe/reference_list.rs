@@ -78,7 +78,12 @@ pub fn choose(
     {
         return ReferenceList {
             cluster_id: None,
-            members: sorted(raft.members.clone()),
+            members: sorted(
+                raft.members
+                    .iter()
+                    .map(|it| with_name(it, processes, &configured))
+                    .collect(),
+            ),
             source: ListSource::Files,
         };
     }
@@ -92,6 +97,34 @@ pub fn choose(
         members: sorted(cached.to_vec()),
         source: ListSource::Cache,
     }
+}
+
+/// Completes a stored entry. In a live list, an empty name means that the member has never started, but the
+/// log and the databases of etcd 3.5.1 to 3.5.19 have no name for any member that joined later.
+fn with_name(
+    stored: &ListedMember,
+    processes: &[ProcessObservation],
+    configured: &ReferenceList,
+) -> ListedMember {
+    let mut member = stored.clone();
+    if member.name.is_empty() {
+        let config = processes
+            .iter()
+            .map(|it| &it.config)
+            .find(|it| it.urls("initial-advertise-peer-urls") == stored.peer_urls);
+        let entry = configured
+            .members
+            .iter()
+            .find(|it| it.peer_urls == stored.peer_urls);
+        let name = config
+            .and_then(|it| it.get("name"))
+            .or(entry.map(|it| it.name.as_str()));
+        member.name = name.map_or_else(|| stored.id.to_string(), str::to_owned);
+        member.client_urls = config
+            .map(|it| it.urls("advertise-client-urls"))
+            .unwrap_or_default();
+    }
+    member
 }
 
 /// Whether the cached list omits as many processes with data as it has members. A list that was cached after

@@ -142,7 +142,7 @@ impl Member {
     }
 }
 
-fn conf_state(value: &[u8]) -> Option<ConfState> {
+pub(super) fn conf_state(value: &[u8]) -> Option<ConfState> {
     let json: ConfStateJson = serde_json::from_slice(value).ok()?;
     let ids = |ids: Option<Vec<u64>>| ids.unwrap_or_default().into_iter().map(format_id).collect();
     Some(ConfState {

@@ -49,6 +49,16 @@ where
     // give an id from that list to a new member.
     let ids = removed.into_keys().filter(|id| !members.contains_key(id));
     let alarms = pages.bucket(&buckets, "alarm").await.unwrap_or_default();
+    // etcd 3.5.1 to 3.5.19 never update a member's record, so only raft knows of a promotion (etcd#19557).
+    let conf_state = metadata
+        .get(b"confState".as_slice())
+        .and_then(|value| super::metadata::conf_state(value));
+    let with_role = |member: Member| Member {
+        is_learner: conf_state
+            .as_ref()
+            .map_or(member.is_learner, |it| it.learners.contains(&member.id)),
+        ..member
+    };
     Some(DatabaseState::Readable {
         bytes: meta.high_water.saturating_mul(pages.page_bytes),
         has_nospace_alarm: alarms
@@ -58,6 +68,7 @@ where
         members: members
             .values()
             .filter_map(|value| Member::parse(value))
+            .map(with_role)
             .collect(),
         removed_members: ids
             .map(|id| String::from_utf8(id).ok())

@@ -107,13 +107,7 @@ pub(super) async fn add_logged_members(
         .await
         .ok()?;
     raft.members = members?.into_iter().filter_map(listed).collect();
-    // An empty name would mean that the member has never started.
-    for member in raft.members.iter_mut().filter(|it| it.name.is_empty()) {
-        let name = configured
-            .iter()
-            .find(|(_, urls)| **urls == member.peer_urls);
-        member.name = name.map_or_else(|| member.id.to_string(), |(name, _)| name.clone());
-    }
+
     Some(())
 }
 

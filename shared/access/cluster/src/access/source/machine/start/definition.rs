@@ -45,13 +45,21 @@ pub async fn remaining_settings(
         return None;
     };
     let (_, own, raft) = stored_member(machine, path).await?;
+    // etcd 3.5.1 to 3.5.19 store no name for a member that joined later.
+    let name = |it: &model::ListedMember| {
+        if it.name.is_empty() {
+            it.id.to_string()
+        } else {
+            it.name.clone()
+        }
+    };
     let peers = raft.members.iter().flat_map(|peer| {
         peer.peer_urls
             .iter()
-            .map(|url| format!("{}={url}", peer.name))
+            .map(|url| format!("{}={url}", name(peer)))
     });
     let stored = [
-        ("name", own.name),
+        ("name", name(&own)),
         ("data-dir", path.clone()),
         ("initial-advertise-peer-urls", own.peer_urls.join(",")),
         ("advertise-client-urls", own.client_urls.join(",")),
