@@ -37,16 +37,23 @@ impl TlsProbe {
         verifier: Arc<dyn ServerCertVerifier>,
         endpoint: &Endpoint,
     ) -> Result<TlsObservation, EtcdError> {
-        let mut config = ClientConfig::clone(dialer.tls());
-        config.client_auth_cert_resolver = Arc::new(IfAccepted(config.client_auth_cert_resolver));
         Self::handshake(
-            &dialer.with_tls(Arc::new(config)),
+            &without_certificate(dialer),
             verifier,
             Trust::AnyCertificate,
             endpoint,
         )
         .await
         .facts
+    }
+
+    /// Whether something listens on a peer port, with a trusted certificate if it uses TLS.
+    pub async fn is_listening(dialer: &Dialer, endpoint: &Endpoint) -> bool {
+        let error = without_certificate(dialer)
+            .open_stream(endpoint, /* h2 */ false)
+            .await
+            .err();
+        error.is_none_or(|it| it.to_string().contains(ABANDONED))
     }
 
     /// Performs a handshake and sends no data. `verifier` must really check certificates, because its verdict
@@ -147,39 +154,29 @@ impl ServerCertVerifier for RecordingVerifier {
     }
 }
 
-/// Offers the client certificate only to a server that asks for its CA. Otherwise it abandons the handshake,
-/// because etcd logs both a foreign and a missing certificate as it logs a real fault.
-#[derive(Debug)]
-struct IfAccepted(Arc<dyn ResolvesClientCert>);
-
-impl ResolvesClientCert for IfAccepted {
-    fn resolve(
-        &self,
-        authorities: &[&[u8]],
-        schemes: &[SignatureScheme],
-    ) -> Option<Arc<CertifiedKey>> {
-        let key = self.0.resolve(authorities, schemes)?;
-        let is_issuer = |name: &&[u8]| {
-            key.cert
-                .iter()
-                .any(|der| der.windows(name.len().max(1)).any(|it| it == *name))
-        };
-        Some(
-            match authorities.is_empty() || authorities.iter().any(is_issuer) {
-                true => key,
-                false => Arc::new(CertifiedKey::new(Vec::new(), Arc::new(Abandon))),
-            },
-        )
-    }
-
-    fn has_certs(&self) -> bool {
-        self.0.has_certs()
-    }
+/// Returns a dialer that abandons the handshake if the server asks for a certificate. A peer port checks the
+/// issuer, the name and the address in it, and would log our failure as it logs a real peer's.
+fn without_certificate(dialer: &Dialer) -> Dialer {
+    let mut config = ClientConfig::clone(dialer.tls());
+    config.client_auth_cert_resolver = Arc::new(Abandon);
+    dialer.with_tls(Arc::new(config))
 }
+
+const ABANDONED: &str = "the port asks for a peer's certificate";
 
 /// A key that fails to sign, which makes rustls close the connection without an alert.
 #[derive(Debug)]
 struct Abandon;
+
+impl ResolvesClientCert for Abandon {
+    fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        Some(Arc::new(CertifiedKey::new(Vec::new(), Arc::new(Self))))
+    }
+
+    fn has_certs(&self) -> bool {
+        true
+    }
+}
 
 impl SigningKey for Abandon {
     fn choose_scheme(&self, _: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
@@ -193,9 +190,7 @@ impl SigningKey for Abandon {
 
 impl Signer for Abandon {
     fn sign(&self, _: &[u8]) -> Result<Vec<u8>, rustls::Error> {
-        Err(rustls::Error::General(
-            "the port requires a certificate from another CA".to_owned(),
-        ))
+        Err(rustls::Error::General(ABANDONED.to_owned()))
     }
 
     fn scheme(&self) -> SignatureScheme {

@@ -314,6 +314,14 @@ impl Cluster {
         }
     }
 
+    pub async fn is_peer_port_open(&self, url: &str) -> bool {
+        let dialer = self.discovery.borrow().as_ref().map(|d| d.dialer.clone());
+        match dialer.zip(Endpoint::parse(url, /* default_tls */ true).ok()) {
+            Some((dialer, endpoint)) => etcd_api::TlsProbe::is_listening(&dialer, &endpoint).await,
+            None => false,
+        }
+    }
+
     /// Connects without logging in, and therefore needs no quorum. Fails before the first observation.
     pub async fn connect(&self, endpoint: &str) -> Result<EtcdClient, EtcdError> {
         let endpoint = Endpoint::parse(endpoint, /* default_tls */ true)?;

@@ -173,13 +173,10 @@ impl Recovery {
 
     /// Probes the peer port, which may be all that a member without a quorum serves.
     async fn probe_peer_port(&self, url: &str) -> Response {
-        let connection = self.context.cluster.connect(url).await;
-        match connection.map_err(|error| error.probe_error_kind()) {
-            // A peer port may reject our certificate or the client protocol, but then it is listening.
-            Ok(_) | Err(ProbeErrorKind::ClientCertificate | ProbeErrorKind::NotEtcd) => {
-                Response::Running
-            }
-            Err(_) => Response::Silent,
+        if self.context.cluster.is_peer_port_open(url).await {
+            Response::Running
+        } else {
+            Response::Silent
         }
     }
 
