@@ -561,6 +561,10 @@ fn a_learner_is_promoted_only_when_it_has_caught_up() {
 /// What a test of this suite cannot see, and why.
 const NOT_HERE: &[(&str, &str)] = &[
     (
+        "downgrade-enabled",
+        "it needs etcd 3.6, so a unit test of `operations` covers it",
+    ),
+    (
         "no-right",
         "told by its words in etcd_kubeadm/rights.rs: the first helper pod is that of the look, which has no ids",
     ),

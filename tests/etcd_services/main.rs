@@ -5,8 +5,10 @@
 // A failed test shows what the plugins printed.
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
+mod hardened;
 mod helper;
 mod operator;
+mod probes;
 mod rancher;
 mod rancher_faults;
 mod successor;

@@ -248,9 +248,20 @@ fn a_full_rke2_database_with_a_corrupt_member_is_cured() {
     let operator = &Operator::new("rke2-both", [Rke2; 3]);
     fill(operator);
     operator.lab.corrupt(0).unwrap();
+    let mut join = None;
     for _ in 0..4 {
         let report = operator.health();
         println!("{:?}\n{:#}", ids(&report), report["plan"]);
+        let steps = lab::items_if_any(&report["plan"]["steps"]);
+        let mut changes = steps
+            .flat_map(|it| lab::items_if_any(&it["commands"]))
+            .flat_map(Value::as_str)
+            .filter(|it| it.contains("replace "));
+        join = changes
+            .next_back()
+            .filter(|it| it.contains(" node "))
+            .map(str::to_owned)
+            .or(join);
         let commands = lab::items_if_any(&report["plan"]["steps"][0]["commands"]);
         commands
             .flat_map(Value::as_str)
@@ -258,8 +269,9 @@ fn a_full_rke2_database_with_a_corrupt_member_is_cured() {
             .for_each(|it| run_printed(operator, it));
     }
     if operator.lab.member_list(2).unwrap().len() == 2 {
-        operator.replace("node n1 --ssh n1 --ssh n3 --yes", 0, &[]);
+        run_printed(operator, &join.expect("no plan ended with the join"));
     }
+
     operator.lab.wait_healthy().unwrap();
     operator.lab.fill(30..33).unwrap();
 }
@@ -395,4 +407,26 @@ fn k3s_is_recovered_twice() {
     operator.shell(2, "rm /etc/rancher/k3s/config.yaml.d/50-rancher.yaml");
     follow_restore_steps(operator, &prepare_restore(operator));
     operator.lab.etcdctl(0).call(["put", "after", "recovery"]);
+}
+
+#[test]
+fn rke2_is_restarted() {
+    let operator = &Operator::new("rke2-restart", [Rke2; 3]);
+    let mut scenarios = Scenarios::default();
+    scenarios.run("updated program", || {
+        operator.shell(
+            2,
+            "sleep 1; touch $(systemctl cat rke2-server | grep -o '/[^ =]*/rke2 ')",
+        );
+        operator.replace("restart n3 --ssh n1 --yes", REFUSED, &["may upgrade etcd"]);
+    });
+    scenarios.run("flag of an earlier reset", || {
+operator.shell(1, &format!(r#"systemctl stop rke2-server; while pkill -f '^etcd --config'; do sleep 1; done; sed -i '1a "force-new-cluster": true,' {}/config"#, Rke2.data_dir()));
+lab::assert_lacks(&operator.health()["findings"], "force-new");
+});
+    scenarios.run("slow import", || {
+        operator.shell(1, "echo 140 >/run/import-delay");
+        operator.replace("restart n2 --ssh n1 --yes", 0, &["to start etcd"]);
+    });
+    scenarios.end();
 }

@@ -121,6 +121,10 @@ impl EtcdClient {
             errors: response.errors,
             is_learner: response.is_learner,
             storage_version: response.storage_version,
+            downgrade_to: response
+                .downgrade_info
+                .filter(|it| it.enabled)
+                .and_then(|it| it.target_version.parse().ok()),
         })
     }
 

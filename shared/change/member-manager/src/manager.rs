@@ -216,6 +216,16 @@ pub trait MemberManager {
         Ok(())
     }
 
+    /// Whether the node has an API server that works now. This changes nothing.
+    async fn has_working_api_server(&self) -> bool {
+        false
+    }
+
+    /// The program that contains etcd, if it was installed again after the member started, and its version cannot be read.
+    async fn updated_program(&self) -> Result<Option<String>, NodeError> {
+        Ok(None)
+    }
+
     /// Waits for the Kubernetes components that depend on the member. Returns a sentence for the final
     /// report, as an error if they have not recovered, or `None` if the manager knows of none.
     async fn wait_ready(

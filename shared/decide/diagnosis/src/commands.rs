@@ -62,7 +62,7 @@ impl Commands<'_> {
     }
 
     /// Builds our `snapshot` command. Drops `--via api-exec`, because that method cannot send a snapshot.
-    pub(crate) fn snapshot_command(&self) -> Command {
+    pub fn snapshot_command(&self) -> Command {
         Command::read(Plugin::Replace.line_with("snapshot", &self.flags_without(Via::ApiExec)))
     }
 

@@ -127,6 +127,7 @@ pub fn status(index: usize) -> Status {
         errors: Vec::new(),
         is_learner: false,
         storage_version: String::new(),
+        downgrade_to: None,
     }
 }
 

@@ -178,6 +178,9 @@ pub struct Status {
     pub is_learner: bool,
     /// Storage version (from 3.6).
     pub storage_version: String,
+    /// The target of a downgrade that is enabled (from 3.6).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub downgrade_to: Option<crate::Version>,
 }
 
 /// A read of one key.

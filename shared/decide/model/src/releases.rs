@@ -61,6 +61,9 @@ pub const ETCDCTL_API_VARIABLE: Releases = Releases(&[v3(0, 0)..v3(6, 0)]);
 /// The release that every member must run before a member of the next minor version joins.
 const UPGRADE_MINIMUMS: &[Version] = &[v3(5, 32), v3(6, 11)];
 
+/// RKE2 and k3s upgrade to 3.6 from these, and ship no later 3.5 release in some of their versions.
+pub const RANCHER_UPGRADES_FROM: Releases = Releases(&[v3(5, 26)..v3(6, 0)]);
+
 /// Flags by the release that removed them. A trailing `*` matches any suffix.
 const REMOVED_FLAGS: &[(Version, &[&str])] = &[
     (

@@ -200,6 +200,10 @@ impl<'p> Planner<'p> {
             self.push(proposal, phase.max(Phase::Investigate), remedy);
             return;
         };
+        if later.need == Need::JoinAfterMaintenance {
+            self.push(proposal, phase.max(Phase::Investigate), remedy);
+            return self.run_in_plan_only(proposal, Phase::Rejoin, *later);
+        }
         let phase = phase.max(Phase::Deferred);
         let has_earlier_step = self.entries.iter().any(|it| {
             it.phase < phase

@@ -31,6 +31,8 @@ pub(crate) enum Phase {
     Deferred,
     /// A defragmentation needs every voter.
     Maintenance,
+    /// An RKE2 or k3s server cannot join during a NOSPACE alarm.
+    Rejoin,
     Rest,
 }
 

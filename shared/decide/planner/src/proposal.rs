@@ -27,6 +27,8 @@ pub enum Need {
     Join,
     /// Space has to be reclaimed, or an alarm disarmed.
     Maintenance,
+    /// A member has to join once the alarm is disarmed, for which it was removed.
+    JoinAfterMaintenance,
     /// The quota has to be raised before members can stay up. The remedy starts them only with `restart`.
     Quota,
     Quorum,

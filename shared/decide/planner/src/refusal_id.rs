@@ -150,6 +150,9 @@ refusals! {
     VersionSkew "version-skew":
         "the healthy members are more than one minor version apart",
         "etcd supports only adjacent minor versions, and only during an upgrade.";
+    DowngradeEnabled "downgrade-enabled":
+        "a downgrade is enabled",
+        "Until it is finished or cancelled, a new member of either version exits as incompatible.";
     ImageTooOld "image-too-old":
         "the member's etcd is older than the cluster",
         "The new member would exit with \"incompatible with current running cluster\".";

@@ -99,20 +99,9 @@ impl MemberReader {
             }
         };
         let request = format!("watch --prefix --rev={revision} \"\"\n");
-        pipe.write_all(request.as_bytes())
-            .await
-            .map_err(unreadable_output_error)?;
-        // etcdctl does not separate responses. Each item has the fields completed by one read, possibly none.
-        let responses = try_unfold((pipe, Vec::new()), |(mut pipe, mut buffer)| async move {
-            let bytes_read = pipe
-                .read_buf(&mut buffer)
-                .await
-                .map_err(unreadable_output_error)?;
-            let response =
-                WatchResponse::take_from(&mut buffer).map_err(unreadable_output_error)?;
-            Ok((bytes_read > 0).then_some((response, (pipe, buffer))))
-        });
-        Ok(responses.boxed_local())
+        // If etcdctl has already exited, the first read reports why.
+        let _ = pipe.stdio.write_all(request.as_bytes()).await;
+        Ok(watch_responses(pipe))
     }
 
     /// Returns the current revision. It fails if `at_revision` has been compacted.
@@ -182,4 +171,43 @@ fn key_argument(key: &[u8]) -> Result<String, ShownError> {
 
 fn unreadable_output_error(cause: impl std::fmt::Display) -> ShownError {
     ShownError::unknown("cannot read the output of etcdctl").caused_by(cause)
+}
+
+fn watch_responses(
+    pipe: kubernetes::pods::ExecPipe,
+) -> LocalBoxStream<'static, Result<WatchResponse, ShownError>> {
+    // etcdctl does not separate responses. Each item has the fields completed by one read, possibly none.
+    let responses = try_unfold((pipe, Vec::new()), |(mut pipe, mut buffer)| async move {
+        let bytes_read = pipe
+            .stdio
+            .read_buf(&mut buffer)
+            .await
+            .map_err(unreadable_output_error)?;
+        if bytes_read == 0 {
+            let stderr = pipe.stderr.await.unwrap_or_default();
+            return match String::from_utf8_lossy(&stderr).trim().lines().last() {
+                Some(line) => Err(ShownError::unknown("etcdctl ended the watch")
+                    .caused_by(base::terminal::printable(line))),
+                None => Ok(None),
+            };
+        }
+        let response = WatchResponse::take_from(&mut buffer).map_err(unreadable_output_error)?;
+        Ok(Some((response, (pipe, buffer))))
+    });
+    responses.boxed_local()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn the_error_of_a_failing_etcdctl_is_shown() {
+        let pipe = kubernetes::pods::ExecPipe {
+            stdio: tokio::io::duplex(1).0,
+            stderr: tokio::spawn(async { b"Error: permission denied\n".to_vec() }),
+        };
+        let error = watch_responses(pipe).next().await.unwrap().unwrap_err();
+        assert_eq!(error.causes(), ["Error: permission denied"]);
+    }
 }

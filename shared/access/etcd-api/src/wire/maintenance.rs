@@ -38,6 +38,17 @@ pub struct StatusResponse {
     /// Since 3.6.
     #[prost(int64, tag = "12")]
     pub db_size_quota: i64,
+    /// Since 3.6.
+    #[prost(message, optional, tag = "13")]
+    pub downgrade_info: Option<DowngradeInfo>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct DowngradeInfo {
+    #[prost(bool, tag = "1")]
+    pub enabled: bool,
+    #[prost(string, tag = "2")]
+    pub target_version: String,
 }
 
 #[derive(Clone, Copy, PartialEq, prost::Message)]

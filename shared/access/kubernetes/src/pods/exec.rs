@@ -126,12 +126,22 @@ pub async fn exec_pipe(
     container: &ContainerRef<'_>,
     command: &[&str],
     time_limit: Duration,
-) -> Result<DuplexStream, KubeError> {
+) -> Result<ExecPipe, KubeError> {
     let started = start(target, container, command, Stdin::Open);
-    let process = container
+    let mut process = container
         .with_timeout(target, command, time_limit, started)
         .await?;
-    Ok(pipe(process))
+    let stderr = tokio::spawn(read_all(process.stderr()));
+    Ok(ExecPipe {
+        stdio: pipe(process),
+        stderr,
+    })
+}
+
+pub struct ExecPipe {
+    pub stdio: DuplexStream,
+    /// Completes when the command has ended.
+    pub stderr: tokio::task::JoinHandle<Vec<u8>>,
 }
 
 /// Starts the node helper with `command`, which must run it as an agent, and connects to it.

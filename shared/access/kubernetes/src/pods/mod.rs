@@ -8,6 +8,6 @@ mod log;
 mod port_forward;
 
 pub use events::pod_events;
-pub use exec::{ContainerRef, ExecOutput, exec, exec_agent, exec_pipe};
+pub use exec::{ContainerRef, ExecOutput, ExecPipe, exec, exec_agent, exec_pipe};
 pub use log::{log_tail, log_with_previous};
 pub use port_forward::port_forward;

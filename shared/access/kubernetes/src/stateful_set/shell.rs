@@ -49,7 +49,7 @@ pub(super) async fn install(
         TIMEOUT,
     )
     .await;
-    let (output, mut input) = tokio::io::split(stream.map_err(io::Error::other)?);
+    let (output, mut input) = tokio::io::split(stream.map_err(io::Error::other)?.stdio);
     tokio::time::timeout(TIMEOUT, async {
         input.write_all(helper).await?;
         connect_to_agent(

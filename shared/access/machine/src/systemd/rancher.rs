@@ -288,6 +288,16 @@ impl RancherServer {
                 let flag = "initial-advertise-peer-urls".to_owned();
                 config.flags.entry(flag).or_insert(url);
             }
+            // A reset leaves this flag in the file, which the next start writes again from the server's settings.
+            config.flags.remove("force-new-cluster");
+            let is_forced = self.get("cluster-reset").is_some_and(|it| it != "false")
+                || self.occurrences("etcd-arg").any(|(it, _)| {
+                    it.replace("force-new-cluster=false", "")
+                        .contains("force-new-cluster")
+                });
+            config
+                .flags
+                .extend(is_forced.then(|| ("force-new-cluster".to_owned(), "true".to_owned())));
             return Some(config);
         }
         None

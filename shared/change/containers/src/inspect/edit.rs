@@ -34,7 +34,7 @@ pub fn edit_container(
         request.keep_published_ports(&source);
     }
     changed.extend(change_request(&mut request, changes));
-    if request.image.is_empty() && source.container["Config"]["Image"] == "" {
+    if request.image.is_empty() {
         return Err(InspectError::NoImage { name: request.name });
     }
     Ok(EditedContainer {

@@ -152,6 +152,9 @@ impl CreateRequest {
         let reference = text(&source.container["Config"]["Image"]);
         let id = text(&source.container["Image"]);
         self.image = reference.to_owned();
+        if source.container["Config"]["Image"].is_null() {
+            id.clone_into(&mut self.image);
+        }
         let Some(image) = &source.image else {
             let why = if source.engine.is_saved_output() {
                 "without `--image-file`, the image's defaults are printed as options"

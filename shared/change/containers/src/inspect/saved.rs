@@ -273,6 +273,13 @@ mod tests {
     }
 
     #[test]
+    fn a_missing_image_name_is_replaced_by_the_id() {
+        let mut unnamed = container();
+        (unnamed["Config"]["Image"], unnamed["Image"]) = (Value::Null, json!("sha256:c1"));
+        assert!(commands(unnamed.to_string()).unwrap()[0].contains("sha256:c1"));
+    }
+
+    #[test]
     fn other_input_is_refused_with_its_cause() {
         let mut infra = container();
         infra["Config"]["Image"] = json!("");

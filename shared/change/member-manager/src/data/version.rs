@@ -16,7 +16,10 @@ pub fn version_from_log(lines: &[String]) -> Option<Version> {
     lines.iter().rev().find_map(|line| {
         let after = |mark: &str| line.split_once(mark).map(|(_, rest)| rest);
         // 3.4 in plain text (etcdmain/etcd.go), 3.5 and newer in JSON.
-        let rest = after("etcd Version: ").or_else(|| after("\"etcd-version\":\""))?;
+        // A snapshot logs the storage version in the same field.
+        let at_start =
+            || after("\"etcd-version\":\"").filter(|_| line.contains("starting an etcd server"));
+        let rest = after("etcd Version: ").or_else(at_start)?;
         let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && !".-+".contains(c));
         rest.get(..end.unwrap_or(rest.len()))?.parse().ok()
     })
@@ -61,9 +64,12 @@ mod tests {
         assert_eq!(parse_version_output("etcd: not found"), None);
         for line in [
             "2026-11-25 00:21:17 I | etcdmain: etcd Version: 3.4.23",
-            "{\"level\":\"info\",\"msg\":\"starting\",\"etcd-version\":\"3.4.23\",\"git-sha\":\"x\"}",
+            "{\"level\":\"info\",\"msg\":\"starting an etcd server\",\"etcd-version\":\"3.4.23\",\"git-sha\":\"x\"}",
         ] {
-            let version = version_from_log(&[line.to_owned(), "other".to_owned()]);
+            let version = version_from_log(&[
+                line.to_owned(),
+                r#"{"msg":"fetched snapshot","etcd-version":"3.6.0"}"#.to_owned(),
+            ]);
             assert_eq!(version.unwrap().to_string(), "3.4.23");
         }
     }

@@ -281,6 +281,47 @@ impl MemberManager for ServiceManager {
     }
 
     /// Waits for an RKE2 or k3s server. `None` for a plain etcd unit, which needs no further wait.
+    async fn has_working_api_server(&self) -> bool {
+        self.rancher.is_some()
+            && self
+                .control
+                .unit()
+                .await
+                .is_ok_and(|unit| unit.get("ActiveState") == "active")
+    }
+
+    async fn pending_start(&self) -> Result<Option<String>, NodeError> {
+        if !self.runs_etcd_in_pod() {
+            return Ok(None);
+        }
+        // RKE2 imports its image archives before it starts the kubelet, which can take many minutes (rke2#797).
+        let service = self.load().await?;
+        let is_first_start =
+            service.unit.get("SubState") == "start" && service.unit.get("NRestarts") == "0";
+        Ok(
+            (is_first_start && self.etcd_process(&service).await?.is_none())
+                .then(|| format!("waiting for {} to start etcd", self.control.name)),
+        )
+    }
+
+    async fn updated_program(&self) -> Result<Option<String>, NodeError> {
+        if self.rancher.is_none() {
+            return Ok(None);
+        }
+        let service = self.load().await?;
+        let (Program::Rancher(server), Some(started)) = (
+            &service.program,
+            service.unit.to_process_observation("").started_at,
+        ) else {
+            return Ok(None);
+        };
+        // k3s runs from an unpacked copy, so its process does not show that the file was replaced.
+        let file = self.control.machine().metadata(&server.binary).await;
+        Ok(file
+            .is_ok_and(|it| it.changed() > started)
+            .then(|| server.binary.clone()))
+    }
+
     async fn wait_ready(
         &self,
         goal: crate::WaitFor,

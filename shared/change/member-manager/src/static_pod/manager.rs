@@ -297,6 +297,21 @@ impl MemberManager for StaticPodNode {
 
     /// Waits until the node is Ready and its API server answers, and may restart the kubelet to end that
     /// server's crash-loop back-off. Returns `None` if the node has no API server.
+    async fn has_working_api_server(&self) -> bool {
+        let Ok(manifests) = self.manifests().await else {
+            return false;
+        };
+        let servers = &manifests.api_servers;
+        match &servers.local.address {
+            Some(address) => self
+                .observer
+                .readiness(servers, address, WaitFor::ApiServer)
+                .await
+                .is_ok(),
+            None => false,
+        }
+    }
+
     async fn wait_ready(&self, goal: WaitFor, stop: &StopFlag) -> Option<Result<String, String>> {
         let node = &self.node;
         let servers = match self.manifests().await {

@@ -17,7 +17,7 @@ use super::quota_record::{Change, Voter};
 use super::report::format_size;
 use super::steps::MoveLeaderAway;
 use crate::nodes::ReachedNode;
-use crate::restart::{CrashWatch, wait_for_api_server};
+use crate::restart::{ApiServerBefore, CrashWatch, wait_for_api_server};
 use crate::steps::{ClusterOperation as _, MoveLeader};
 
 /// A kubelet reads its manifests at least every 20 s.
@@ -190,6 +190,12 @@ impl Defrag {
         };
         let had_wanted_quota = self.quota_if_ready(change.member.id) == Some(bytes);
         let is_pod = node.manager.pod_image().await?.is_some();
+        let before = match direction {
+            // A rollback has to reach every member.
+            Direction::Undo => ApiServerBefore::NotWorking,
+            Direction::Apply if self.quota.is_restarting => ApiServerBefore::Unknown,
+            Direction::Apply => ApiServerBefore::observe(node).await,
+        };
         self.quota.is_restarting = true;
         self.quota.save(&self.context)?;
         match node.manager.change_quota(&change.change, direction).await {
@@ -207,7 +213,7 @@ impl Defrag {
         };
         self.wait_for_quota(node, &change.member, bytes, min_wait)
             .await?;
-        wait_for_api_server(&self.context, &self.view(), node).await
+        wait_for_api_server(&self.context, &self.view(), node, before).await
     }
 
     /// Waits for at least `min_wait`, and until the voter is healthy with a quota of `bytes`.

@@ -253,6 +253,9 @@ async fn find_restore_tool(member: &Member, choices: &Choices) -> Result<(Progra
     refuse(download_refusal(sentence, version, "etcdutl", "--etcdutl"))
 }
 
+/// Early 3.6 releases have defects in forced starts and replayed promotions, on which a replay depends.
+const REPLAY_3_6: Version = Version::new(3, 6, 14);
+
 /// Finds an etcd of the member's minor release that can replay the WAL, and isolates it.
 async fn find_replay_etcd(
     member: &Member,
@@ -266,7 +269,7 @@ async fn find_replay_etcd(
         .filter(|_| member.server.is_some())
         .map(|it| match it.minor_pair() {
             (3, 5) => Version::new(3, 5, 30),
-            (3, 6) => Version::new(3, 6, 5),
+            (3, 6) => REPLAY_3_6,
             _ => it,
         });
     let Some(installed) = node.view.etcd_version.or(stored) else {
@@ -299,6 +302,11 @@ async fn find_replay_etcd(
         format!("no etcd {installed} binary could be run on the node of {name} to replay the log")
     } else {
         format!("the log adds a learner, and etcd {installed} on {name} cannot replay that")
+    };
+    let wanted = if wanted.minor_pair() == REPLAY_3_6.minor_pair() {
+        wanted.max(REPLAY_3_6)
+    } else {
+        wanted
     };
     refuse(download_refusal(sentence, wanted, "etcd", "--etcd-binary"))
 }

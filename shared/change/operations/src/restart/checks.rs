@@ -135,6 +135,18 @@ pub(crate) async fn check_return(
         let why = format!("it runs etcd {running}, but would start with {installed}");
         return refuse(unsafe_restart(view, target, &why));
     }
+    if let Some(program) = node.manager.updated_program().await? {
+        let why = format!(
+            "{program:?} was updated after the server started, so a restart may upgrade etcd"
+        );
+        let remedy = "Save a snapshot, and then finish the upgrade as the distribution describes."
+            .to_owned();
+        return refuse(Refusal {
+            remedy,
+            commands: vec![view.commands().snapshot_command()],
+            ..unsafe_restart(view, target, &why)
+        });
+    }
     // Matching ids do not prove that etcd uses this database, because it may be a restored copy.
     if node.manager.is_database_unused().await? {
         let why = format!(

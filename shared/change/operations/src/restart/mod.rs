@@ -12,4 +12,4 @@ pub(crate) use checks::{Comparison, check_return, check_start};
 pub(crate) use files::add_node_facts;
 pub(crate) use operation::close;
 pub use operation::{Record, Restart};
-pub(crate) use wait::{CrashWatch, wait_for_api_server};
+pub(crate) use wait::{ApiServerBefore, CrashWatch, wait_for_api_server};

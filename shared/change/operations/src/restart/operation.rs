@@ -20,6 +20,7 @@ use serde_json::json;
 
 use super::checks::{Comparison, check_return, check_start, unsafe_restart};
 use super::steps::{Start, Verify, Wait};
+use super::wait::ApiServerBefore;
 use crate::nodes::{self, ReachedNode, obstacle_refusal};
 use crate::steps::ClusterOperation;
 
@@ -52,6 +53,8 @@ pub struct Restart {
     pub(super) comparison: Option<Comparison>,
     /// When the members were last checked, if none has been started since.
     pub(super) checked_at: Option<Instant>,
+    /// That of the member which was restarted last.
+    pub(super) api_server: ApiServerBefore,
     refusals: Vec<Refusal>,
 }
 
@@ -105,6 +108,7 @@ impl Restart {
             record,
             comparison: None,
             checked_at: Some(Instant::now()),
+            api_server: ApiServerBefore::Unknown,
             refusals: Vec::new(),
         }
     }

@@ -12,7 +12,7 @@ use member_manager::view::RuntimeState;
 use planner::{Refusal, RefusalId};
 
 use super::operation::{Restart, is_running};
-use super::wait::{CrashWatch, wait_for_api_server};
+use super::wait::{ApiServerBefore, CrashWatch, wait_for_api_server};
 use crate::nodes::check_other_locks;
 use crate::steps::{ClusterOperation as _, MoveLeader};
 
@@ -78,6 +78,9 @@ impl Step<Restart> for Start {
             Wait(newest).run(restart).await?;
         }
         restart.lock().await?;
+        if self.id != StepId::Start {
+            restart.api_server = ApiServerBefore::observe(&node).await;
+        }
         if is_running {
             restart.check_interruption(&self.target).await?;
             let transfer = MoveLeader {
@@ -149,7 +152,12 @@ impl Step<Restart> for Wait {
                 .is_some_and(|it| it.health.is_healthy() && !view.is_behind(it))
             {
                 drop(progress);
-                wait_for_api_server(&restart.context, &view, &node).await?;
+                let before = if restart.record.restart.contains(&self.0) {
+                    restart.api_server
+                } else {
+                    ApiServerBefore::NotWorking
+                };
+                wait_for_api_server(&restart.context, &view, &node, before).await?;
                 // From here on, the running cluster shows more than the files did.
                 restart.comparison = None;
                 return restart.context.renew_lock().await;

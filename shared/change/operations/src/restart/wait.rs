@@ -36,7 +36,10 @@ impl CrashWatch {
         }
         self.checked_at = Instant::now();
         let view = node.manager.observe().await.ok()?;
-        if view.joins_itself && self.began.elapsed() < SERVER_START_TIME {
+        if view.joins_itself
+            && (self.began.elapsed() < SERVER_START_TIME
+                || node.manager.pending_start().await.ok()?.is_some())
+        {
             return None;
         }
         // A kubelet can take a while to start a pod at all.
@@ -48,11 +51,32 @@ impl CrashWatch {
     }
 }
 
+/// What is known about a node's API server from before the restart of its member.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ApiServerBefore {
+    Working,
+    /// It was down, or the node has none.
+    NotWorking,
+    /// An interrupted process made the restart.
+    Unknown,
+}
+
+impl ApiServerBefore {
+    pub async fn observe(node: &ReachedNode) -> Self {
+        if node.manager.has_working_api_server().await {
+            Self::Working
+        } else {
+            Self::NotWorking
+        }
+    }
+}
+
 /// Without this wait, the next restart could take down the last API server that works.
 pub(crate) async fn wait_for_api_server(
     context: &Context,
     view: &ClusterView<'_>,
     node: &ReachedNode,
+    before: ApiServerBefore,
 ) -> Result<(), Failure> {
     let _progress = context.progress("waiting for the node's API server", None);
     let goal = match view.has_nospace_alarm() || view.voters().any(|it| it.is_at_quota()) {
@@ -61,6 +85,20 @@ pub(crate) async fn wait_for_api_server(
     };
     if let Some(Err(warning)) = node.manager.wait_ready(goal, &context.stop).await {
         context.check_stop()?;
+        // API servers often fail while the database is full, and only the remaining restarts end that.
+        let must_return = before == ApiServerBefore::Working
+            || (before == ApiServerBefore::Unknown
+                && goal == WaitFor::Node
+                && view.observation.stateful_set().is_none());
+        if must_return && !node.manager.has_working_api_server().await {
+            let error = base::error::ShownError::failed(
+                "the API server has not come back, so no further member was restarted",
+            );
+            return Err(error
+                .caused_by(warning)
+                .with_hint("Repair that API server before you resume.")
+                .into());
+        }
         context.warn(&warning);
     }
     Ok(())

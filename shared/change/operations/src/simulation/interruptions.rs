@@ -377,3 +377,39 @@ fn a_resumed_change_of_the_quota_does_not_start_a_member_that_was_forced_meanwhi
         assert!(!trial.simulator.world().nodes[position].is_started);
     }
 }
+
+#[test]
+fn a_restart_ends_at_an_api_server_that_worked_and_does_not_return() {
+    let with_api_servers = |works| {
+        let mut world = World::new(3);
+        world
+            .nodes
+            .iter_mut()
+            .for_each(|it| it.api_server_works = Some(works));
+        Trial::new(Kind::Restart, &(world, 3))
+    };
+    with_api_servers(false).start(None).unwrap().unwrap();
+    let trial = with_api_servers(true);
+    for result in [
+        trial.start(None).unwrap(),
+        trial.reopen(Continuation::Resume),
+    ] {
+        assert!(
+            result
+                .unwrap_err()
+                .into_error()
+                .message()
+                .contains("has not come back")
+        );
+    }
+    assert_eq!(
+        trial
+            .simulator
+            .world()
+            .nodes
+            .iter()
+            .filter(|it| it.api_server_works == Some(true))
+            .count(),
+        2
+    );
+}

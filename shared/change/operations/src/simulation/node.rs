@@ -187,7 +187,23 @@ impl MemberManager for SimulatedNode {
         self.change(|node| node.is_started = false).await
     }
 
+    async fn has_working_api_server(&self) -> bool {
+        self.simulator.world().nodes[self.position].api_server_works == Some(true)
+    }
+
+    async fn wait_ready(
+        &self,
+        _: member_manager::WaitFor,
+        _: &base::stop_flag::StopFlag,
+    ) -> Option<Result<String, String>> {
+        (self.simulator.world().nodes[self.position].api_server_works == Some(false))
+            .then(|| Err("it has a bad argument".to_owned()))
+    }
+
     async fn restart(&self) -> Result<(), NodeError> {
+        if let Some(works) = &mut self.simulator.world().nodes[self.position].api_server_works {
+            *works = false;
+        }
         self.change::<_, NodeError>(|node| node.is_started = false)
             .await?;
         self.simulator

@@ -50,6 +50,8 @@ pub struct Node {
     pub is_gone: bool,
     pub is_fragmented: bool,
     pub is_disk_full: bool,
+    /// `None` without an API server. Otherwise, whether it works, which it does only until the next restart.
+    pub api_server_works: Option<bool>,
     /// The quota in its settings, and the one with which it was started. 0 is the default.
     pub quota: u64,
     pub running_quota: u64,

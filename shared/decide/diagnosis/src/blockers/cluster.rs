@@ -27,6 +27,7 @@ pub(super) const CHECKS: &[Check] = &[
     corrupt_alarm,
     removal_panic,
     version_skew,
+    downgrade,
 ];
 
 fn unstarted_member(candidate: &Candidate<'_>) -> Option<Refusal> {
@@ -265,4 +266,19 @@ fn version_skew(candidate: &Candidate<'_>) -> Option<Refusal> {
     let remedy = "Finish the upgrade first, one minor version at a time.";
     high.skips_a_minor_from(low)
         .then(|| Refusal::new(RefusalId::VersionSkew, sentence, remedy))
+}
+
+/// A new member would need a cluster version above its own (etcd's `allowedVersionRange`).
+fn downgrade(candidate: &Candidate<'_>) -> Option<Refusal> {
+    let target = candidate
+        .view
+        .downgrade_target()
+        .filter(|_| candidate.will_add_member())?;
+    let sentence =
+        format!("a downgrade to etcd {target} is enabled, during which no member can join");
+    let remedy = "Cancel the downgrade before you replace the member. Enable it again afterwards if you still need it.";
+    Some(
+        Refusal::new(RefusalId::DowngradeEnabled, sentence, remedy)
+            .with_commands([candidate.etcdctl("downgrade cancel")]),
+    )
 }

@@ -67,6 +67,15 @@ impl<'a> ClusterView<'a> {
             (blocker.id == RefusalId::Nospace).then_some(member),
         );
         let mut finding = finding.blocked_by(NOT_YET, &blocker).with_effects(removed);
+        if blocker.id == RefusalId::Nospace {
+            let text = "Once the alarm is cleared, join the server again.";
+            finding.remedy.later = Some(Box::new(Remedy::new(
+                Need::JoinAfterMaintenance,
+                [],
+                text,
+                [self.replace_command(member, &[])],
+            )));
+        }
         // Only our own operation checks again that the blockers are gone, so no other command is printed early.
         if let Some(later) = &mut finding.remedy.later
             && (candidate.managed_by().is_some() || candidate.has_target_blocker())
@@ -349,7 +358,10 @@ impl<'a> ClusterView<'a> {
         let mut flags = access.flags.iter();
         // Never add the first `--ssh` flag, which would override the destinations saved for the context.
         let has_ssh_flag = flags.clone().any(|flag| flag.starts_with("--ssh "));
-        (member.listed().is_none() && has_ssh_flag && !flags.any(names_node)).then_some(destination)
+        // During NOSPACE, the plan removes an RKE2 or k3s server before it joins again.
+        let will_be_unlisted =
+            member.listed().is_none() || (member.server().is_some() && self.has_nospace_alarm());
+        (will_be_unlisted && has_ssh_flag && !flags.any(names_node)).then_some(destination)
     }
 
     /// Whether a repair needs `--ssh`, because the current access method cannot act on the node.

@@ -108,6 +108,7 @@ fn parse_endpoint(value: &Value) -> Option<Row> {
         errors: sanitized_strings(&status["errors"]),
         is_learner: status["isLearner"] == true,
         storage_version: text(&status["storageVersion"]),
+        downgrade_to: text(&status["downgradeInfo"]["targetVersion"]).parse().ok(),
     };
     let name = value
         .get("Endpoint")

@@ -97,6 +97,7 @@ impl<'t> Table<'t> {
             errors: errors.map(|it| sanitize(it)).collect(),
             is_learner,
             storage_version: text("STORAGE"),
+            downgrade_to: None,
         };
         Some(Row::Status(sanitize(words.first()?), Ok(status)))
     }

@@ -147,6 +147,11 @@ fn parse_status(member_id: MemberId, version: &str, cells: &[&str]) -> Option<St
             .collect(),
         is_learner: is_learner == "true",
         storage_version: sanitize(storage_version),
+        // The last two columns of etcdctl 3.6 are the target, and whether the downgrade is enabled.
+        downgrade_to: match errors {
+            [.., target, "true"] => target.parse().ok(),
+            _ => None,
+        },
     })
 }
 

@@ -43,6 +43,8 @@ pub(super) fn check_version(state: &TargetState, candidate: &Candidate<'_>) -> O
         RefusalId::ImageTooOld
     } else if installed.skips_a_minor_from(oldest) {
         RefusalId::ImageTooNew
+    } else if state.node.joins_itself && model::releases::RANCHER_UPGRADES_FROM.contains(oldest) {
+        return None;
     } else {
         let minimum = minimum_before_upgrade_to(installed).filter(|minimum| oldest < *minimum)?;
         sentence += &format!(" and needs at least {minimum} for that upgrade");

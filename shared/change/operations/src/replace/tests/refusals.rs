@@ -612,3 +612,24 @@ fn the_old_members_log_does_not_stop_a_run_that_has_removed_it() {
         "{found:?}"
     );
 }
+
+#[test]
+fn an_upgraded_rke2_server_can_join_its_last_3_5_release() {
+    for (cluster, expected) in [("3.5.26", None), ("3.5.21", Some(RefusalId::ImageTooNew))] {
+        let mut state = with_version(crash_loop_state(), cluster);
+        (state.node.etcd_version, state.node.joins_itself) = ("3.6.7".parse().ok(), true);
+        assert_eq!(refusal_ids(&state), Vec::from_iter(expected));
+    }
+}
+
+#[test]
+fn no_member_is_removed_during_a_downgrade() {
+    let mut state = with_version(crash_loop_state(), "3.6.14");
+    state.node.etcd_version = "3.6.14".parse().ok();
+    for member in &mut state.observation.members {
+        if let model::Probe::Answered { value, .. } = &mut member.status {
+            value.downgrade_to = "3.5.0".parse().ok();
+        }
+    }
+    assert_eq!(refusal_ids(&state), [RefusalId::DowngradeEnabled]);
+}

@@ -80,13 +80,16 @@ fn near_quota_finding(
         false => "its quota",
     };
     let cause = format!("its database has reached {:.0} % of {limit}", share * 100.0);
-    let evidence = format!(
-        "size {}, quota {} ({quota_source}), {:.1} % full, {} in use",
+    let mut evidence = format!(
+        "size {}, quota {} ({quota_source}), {:.1} % full",
         human_bytes(status.db_size_bytes),
         human_bytes(quota),
-        share * 100.0,
-        human_bytes(status.db_size_in_use_bytes)
+        share * 100.0
     );
+    // etcd 3.3 and the tables of etcdctl before 3.6 lack this figure.
+    if status.db_size_in_use_bytes > 0 {
+        evidence += &format!(", {} in use", human_bytes(status.db_size_in_use_bytes));
+    }
     let finding = QUOTA
         .finding(member.subject(), cause)
         .with_severity(severity)

@@ -154,8 +154,15 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             findings.push(finding.with_grouped_evidence("status", affected));
         }
     }
-    let unfinished =
-        |rule: &Rule| rule.finding(Subject::Cluster, "an upgrade or downgrade is unfinished");
+    let unfinished = |rule: &Rule| match view.downgrade_target() {
+        Some(target) => rule
+            .finding(
+                Subject::Cluster,
+                format!("a downgrade to {target} is unfinished"),
+            )
+            .with_remedy("Finish the downgrade, one member at a time."),
+        None => rule.finding(Subject::Cluster, "an upgrade or downgrade is unfinished"),
+    };
     let mut storage_versions = group_labels_by(view.responding_members(), |m| {
         Some(m.status.value()?.storage_version.as_str())
     });
@@ -174,5 +181,12 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             &SKEW
         };
         findings.push(unfinished(rule).with_grouped_evidence("status", versions));
+    }
+}
+
+impl ClusterView<'_> {
+    pub(crate) fn downgrade_target(&self) -> Option<model::Version> {
+        self.responding_members()
+            .find_map(|it| it.observed.status.value()?.downgrade_to)
     }
 }

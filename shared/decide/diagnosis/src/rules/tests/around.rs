@@ -593,3 +593,16 @@ fn safeguards_that_are_off() {
     process.config.config_file = Some("/etc/etcd.yaml".to_owned());
     assert_eq!(findings(observation), []);
 }
+
+#[test]
+fn an_unknown_size_in_use_is_not_shown() {
+    let mut observation = cluster(3);
+    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 1).status {
+        (value.db_size_bytes, value.db_size_in_use_bytes) = (2_000_000_000, 0);
+    }
+    let text = format!("{:?}", findings(observation));
+    assert!(
+        text.contains("% full") && !text.contains("0 B in use"),
+        "{text}"
+    );
+}

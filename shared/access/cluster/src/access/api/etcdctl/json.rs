@@ -133,6 +133,7 @@ struct StatusJson {
     errors: Option<Vec<String>>,
     is_learner: Option<bool>,
     storage_version: String,
+    downgrade_info: serde_json::Value,
 }
 
 /// Parses the output of `endpoint status -w json`.
@@ -151,6 +152,9 @@ pub fn parse_status(text: &str, endpoint: &str) -> Result<Status, String> {
         errors: status.errors.unwrap_or_default(),
         is_learner: status.is_learner.unwrap_or_default(),
         storage_version: status.storage_version,
+        downgrade_to: status.downgrade_info["targetVersion"]
+            .as_str()
+            .and_then(|it| it.parse().ok()),
     })
 }
 

@@ -177,7 +177,13 @@ impl PodEtcdctl {
             }
             _ => {
                 // `s` means serializable. The key "health" need not exist.
-                let command: &[&str] = &["get", "--consistency=s", "health"];
+                let command: &[&str] = &[
+                    "get",
+                    "--consistency=s",
+                    "--limit=1",
+                    "--keys-only",
+                    "health",
+                ];
                 self.query(endpoint, command, json::parse_read).await
             }
         };
@@ -212,7 +218,11 @@ impl PodEtcdctl {
         let parse_status = |text: &str| json::parse_status(text, &url);
         tokio::join!(
             self.query(endpoint, &["endpoint", "status"], parse_status),
-            self.query(endpoint, &["get", "health"], json::parse_read),
+            self.query(
+                endpoint,
+                &["get", "--limit=1", "--keys-only", "health"],
+                json::parse_read
+            ),
             self.query(endpoint, &["alarm", "list"], json::parse_alarms),
         )
     }

@@ -6,7 +6,6 @@ use base::error::ShownError;
 use etcd_api::Endpoint;
 use kubernetes::EtcdPod;
 use kubernetes::pods::exec_pipe;
-use tokio::io::DuplexStream;
 
 use super::{EXEC_OVERHEAD, Etcdctl, PodEtcdctl, failure};
 
@@ -31,7 +30,7 @@ impl PodEtcdctl {
         &self,
         endpoint: &Endpoint,
         command: &[&str],
-    ) -> Result<DuplexStream, ShownError> {
+    ) -> Result<kubernetes::pods::ExecPipe, ShownError> {
         let (pod, line) = self.protobuf_command(endpoint, command)?;
         let line = Vec::from_iter(line.iter().map(String::as_str));
         Ok(exec_pipe(&self.target, &pod.container_ref(), &line, EXEC_OVERHEAD).await?)
