@@ -272,8 +272,13 @@ signatures:
     references:
       - "k3s pkg/etcd/etcd.go"
     texts:
-      - text: "not a member of the etcd cluster. Found [{listed:any}], expect: {expected:word}"
+      # The two sentences are often pasted on separate lines.
+      - text: "not a member of the etcd cluster"
         kind: plain
+        needs: ["this server is", "cluster. Found"]
+      - text: "Found [{listed:any}], expect: {expected:word}"
+        kind: plain
+        needs: ["=http", "etcd cluster"]
 
   - id: fetch-cluster
     severity: fatal

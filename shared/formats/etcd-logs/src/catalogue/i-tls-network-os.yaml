@@ -245,29 +245,36 @@ signatures:
       belong together.
     references:
       - "Go crypto/tls"
+    # etcd never writes "Error: " before these. Such lines belong to client-tls-file.
     texts:
       - text: "tls: failed to find any PEM data in certificate input"
         kind: os
+        except: ["Error: tls: "]
       - text: "tls: failed to find any PEM data in key input"
         kind: os
+        except: ["Error: tls: "]
       - text: "x509: malformed certificate"
         kind: os
         fatal_only: true
       - text: "tls: private key does not match public key"
         kind: os
+        except: ["Error: tls: "]
       - text: "tls: failed to parse private key"
         kind: os
+        except: ["Error: tls: "]
       - text: "tls: private key type does not match public key"
         kind: os
+        except: ["Error: tls: "]
       - text: "tls: found a certificate rather than a key"
         kind: os
+        except: ["Error: tls: "]
       - text: "open {path:any}: no such file or directory"
         kind: os
-        except: ["/member/", ".wal", ".snap", "snap/db", "/proc/", "/sys/", "JWT", "verify flags", "verifying flags"]
+        except: ["Error: open ", "/member/", ".wal", ".snap", "snap/db", "/proc/", "/sys/", "JWT", "verify flags", "verifying flags"]
       - text: "open {path:any}: permission denied"
         kind: os
         needs: [".pem: ", ".key: ", ".crt: "]
-        except: ["JWT"]
+        except: ["Error: open ", "JWT"]
       - text: "read {path:any}: is a directory"
         kind: os
         fatal_only: true
@@ -276,6 +283,7 @@ signatures:
         kind: any
       - text: "KeyFile and CertFile must both be present"
         kind: any
+        except: ["Error: KeyFile"]
       - text: "failed to get peer self-signed certs"
         kind: zap-msg
         in: "etcd 3.5.0 .. etcd 3.6.14"

@@ -429,6 +429,116 @@ signatures:
       - text: "bad member ID arg (strconv.ParseUint: parsing \"\": "
         kind: plain
 
+  - id: client-tls-file
+    severity: warning
+    rank: 70
+    origin: other
+    writers: etcd
+    title: "etcdctl or another client cannot use its own certificate or key file"
+    meaning: >-
+      The client failed before it connected, so the error shows nothing about the member.
+    remedy: >-
+      Check that the client's certificate, key and CA files exist, belong together, and are readable
+      by the user that runs it. This error shows nothing about the member.
+    references:
+      - "Go crypto/tls"
+    texts:
+      - text: "Error: open {path:any}: "
+        kind: plain
+        needs: [".pem: ", ".key: ", ".crt: "]
+      - text: "Error: tls: "
+        kind: plain
+        needs: ["PEM", "private key"]
+      - text: "Error: KeyFile and CertFile must both be present"
+        kind: plain
+
+  - id: client-v2-api
+    severity: warning
+    rank: 70
+    origin: other
+    writers: any
+    title: "a client uses the v2 API, which this endpoint does not serve"
+    meaning: >-
+      The endpoint answered a request under /v2 with 404. That API is off by default since etcd 3.4,
+      and etcd 3.6 does not have it.
+    remedy: >-
+      Make the client use the v3 API. In Patroni's configuration, use the section `etcd3` instead
+      of `etcd`.
+    details: >-
+      Keys that were written with the v2 API are not visible with v3, so change all clients together.
+    references:
+      - "Patroni docs: YAML configuration settings"
+    texts:
+      - text: "Failed to get list of machines from {url:any}/v2: "
+        kind: plain
+        needs: ["404 page not found"]
+
+  - id: rke2-kubelet-exits
+    severity: error
+    rank: 52
+    origin: other
+    writers: any
+    title: "RKE2's kubelet exits, so it cannot start etcd's pod"
+    meaning: >-
+      RKE2 runs etcd as a static pod, and restarts the kubelet whenever it exits. The reason for the
+      exit is only in the kubelet's own log.
+    remedy: >-
+      Read /var/lib/rancher/rke2/agent/logs/kubelet.log on this node, and correct the error with
+      which the kubelet exits.
+    at_least: 2
+    repeats_seconds: 30
+    over_when: [ready, datastore]
+    references:
+      - "RKE2 docs: logging"
+    texts:
+      - text: "Kubelet exited: exit status "
+        kind: plain
+
+  - id: openshift-member-unhealthy
+    severity: warning
+    rank: 58
+    origin: other
+    writers: any
+    title: "OpenShift's etcd operator reports an unhealthy member, and a quorum"
+    cause: "the operator reports that {unhealthy} is unhealthy, and that a quorum is available"
+    meaning: >-
+      A majority of the members passed the operator's health check. The condition does not say why
+      the named member failed it.
+    remedy: >-
+      Read the log of that member's pod in the namespace openshift-etcd. Keep the other members
+      running, because the quorum may need all of them.
+    repeats_seconds: 30
+    explained_by: [no-answer]
+    references:
+      - "OpenShift docs: replacing an unhealthy etcd member"
+    texts:
+      - text: " members are available, {unhealthy:word} is unhealthy"
+        kind: plain
+        needs: ["2 of 3 members", "3 of 4 members", "3 of 5 members", "4 of 5 members"]
+        except: ["1 of 3 members", "2 of 4 members", "2 of 5 members"]
+
+  - id: talos-not-up
+    severity: warning
+    rank: 78
+    origin: other
+    writers: any
+    title: "Talos is waiting for etcd, which has not come up"
+    meaning: >-
+      Talos repeats this during a boot until etcd passes its health check. It does not say why etcd
+      has not passed it yet.
+    remedy: >-
+      If this lasts, read the state and the events of the etcd service on that node.
+    details: >-
+      We have not run this command.
+    command: { shell: "talosctl --nodes NODE service etcd" }
+    echo: true
+    over_when: [ready, configured]
+    references:
+      - "Talos docs: troubleshooting"
+    texts:
+      - text: "service \"etcd\" to be \"up\""
+        kind: plain
+
   - id: no-answer
     severity: error
     rank: 59

@@ -243,6 +243,11 @@ impl Signature {
         matches!(self.group, 'A'..='C')
     }
 
+    /// Whether etcd logs the message for any request that takes over 100 ms.
+    pub(crate) fn is_slow_request(&self) -> bool {
+        matches!(self.id.as_str(), "slow-apply" | "expensive-read")
+    }
+
     /// Whether the signature reports an alarm. Alarms are stored in the database, so they survive a restart.
     pub(crate) fn is_alarm(&self) -> bool {
         // Disarming also resolves `hash-divergence`, which is a fault in the data and not itself an alarm.

@@ -10,7 +10,9 @@
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::finding::{has_mostly_waited, signature_finding, unrecognized_exit_finding};
+use super::finding::{
+    has_mostly_waited, signature_finding, unrecognized_exit_finding, unresolved_count,
+};
 use super::notes::notes;
 use super::rank::{
     can_cause_exit, can_end_without_intervention, is_primary_fault, is_symptom_of, root_cause,
@@ -292,9 +294,22 @@ fn is_minor(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
     signature.severity == Severity::Info
         || hit.count < u64::from(signature.min_count)
         // Raft has listed every voter only once the member is ready.
-|| (signature.id == "zombie-members" && !hit.peers.is_empty() && scan.run.ready_line.is_none())
-|| (signature.id == "expensive-read" && has_mostly_waited(scan))
+        || (signature.id == "zombie-members" && !hit.peers.is_empty() && scan.run.ready_line.is_none())
+        || (signature.id == "expensive-read" && has_mostly_waited(scan))
+        // A running etcd container outlives the kubelet.
+        || (signature.id == "rke2-kubelet-exits" && !is_unreachable(scan))
+        || (signature.is_slow_request() && is_rare_and_brief(hit, scan))
         || is_stale(signature, hit, scan)
+}
+
+fn is_unreachable(scan: &Scan) -> bool {
+    unresolved_count(scan, "local-etcd-down") + unresolved_count(scan, "no-answer") > 0
+}
+
+/// A healthy member also exceeds 100 ms now and then. Lines without a time cannot show that this is rare.
+fn is_rare_and_brief(hit: &Hit, scan: &Scan) -> bool {
+    hit.last.time.is_some()
+        && (hit.serious_at.is_none() || is_older_than(STALE_AFTER, hit.serious_at, scan))
 }
 
 fn is_stale(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {

@@ -56,7 +56,7 @@ pub(super) fn signature_finding(signature: &Signature, hit: &Hit, scan: &Scan) -
     }
 }
 
-fn unresolved_count(scan: &Scan, id: &str) -> u64 {
+pub(super) fn unresolved_count(scan: &Scan, id: &str) -> u64 {
     let hits = scan.hits.iter().filter(|it| it.id == id && !it.is_resolved);
     hits.map(|hit| hit.count).sum()
 }

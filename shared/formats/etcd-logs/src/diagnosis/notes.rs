@@ -24,8 +24,9 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
     let notes = [
         incomplete_log_note(scan),
         // An etcd that was never started has no log to ask for.
-        unknown_state_note(scan, verdict)
-            .filter(|_| cause.is_none_or(|it| it.group != START_GROUP)),
+        unknown_state_note(scan, verdict).filter(|_| {
+            cause.is_none_or(|it| it.group != START_GROUP && it.id != "rke2-kubelet-exits")
+        }),
         wiped_note(scan),
         force_new_cluster_note(scan),
         stopped_note(scan),
@@ -65,8 +66,12 @@ fn incomplete_log_note(scan: &Scan) -> Option<Note> {
 /// Explains why the log does not show whether the member works.
 fn unknown_state_note(scan: &Scan, verdict: Verdict) -> Option<Note> {
     let is_state_known = verdict == Verdict::Sound || has_crashed(scan);
+    if has_only_setup(scan) && !is_state_known {
+        let text = "This log ends in the setup script of Bitnami's image, so it does not show whether etcd works. If the member is part of a StatefulSet, check the cluster:";
+        return Some(note(text, check_cluster_command(scan)));
+    }
     if lacks_etcd_lines(scan) && !is_state_known {
-        let (advice, command) = etcd_log_advice(scan.stats.platform);
+        let (advice, command) = etcd_log_advice(scan);
         let text = format!(
             "These are messages about etcd, not etcd's own log, so they do not show the member's current state. {advice}"
         );
@@ -156,18 +161,32 @@ fn lacks_etcd_lines(scan: &Scan) -> bool {
     scan.stats.second_hand_lines == scan.stats.recognized_lines
 }
 
-fn check_cluster_command(scan: &Scan) -> &'static str {
+fn has_only_setup(scan: &Scan) -> bool {
+    scan.stats.has_setup_lines && scan.stats.starts == 0 && !shows_a_working_member(scan)
+}
+
+fn check_cluster_command(scan: &Scan) -> String {
+    if scan.stats.has_setup_lines {
+        return Plugin::Health.line("--namespace NAMESPACE");
+    }
     match scan.stats.platform {
         None | Some(Platform::Rancher) => Plugin::Health.name(),
         Some(Platform::Talos) => "talosctl etcd status",
         Some(Platform::Workload) => "etcdctl endpoint status --cluster",
     }
+    .to_owned()
 }
 
 /// How to get etcd's own log while the API server may be down.
-fn etcd_log_advice(platform: Option<Platform>) -> (&'static str, String) {
+fn etcd_log_advice(scan: &Scan) -> (&'static str, String) {
     let over_ssh = Plugin::Health.line("--ssh USER@NODE");
-    match platform {
+    let mut lines = scan.hits.iter().map(|hit| &hit.last.text);
+    let is_openshift = lines.any(|line| line.contains(" members are available, "));
+    match scan.stats.platform {
+        None if is_openshift => (
+            "Get etcd's log:",
+            "oc -n openshift-etcd logs etcd-NODE -c etcd".into(),
+        ),
         None => (
             "On a Kubernetes node, get etcd's log with `crictl ps -a --name etcd` and `crictl logs ID`, or from /var/log/pods/kube-system_etcd-*/etcd. This command also works without an API server:",
             over_ssh,

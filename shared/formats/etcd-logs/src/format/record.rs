@@ -50,7 +50,7 @@ pub(crate) struct Record<'l> {
 }
 
 impl<'l> Record<'l> {
-    /// Parses the text after `header`. Only the zap formats have fields.
+    /// Parses the text after `header`. Only the zap formats and their fragments have fields.
     #[inline]
     pub(crate) fn parse(line: &'l str, header: Header) -> Self {
         let after_header = line.get(header.body_offset..).unwrap_or_default();
@@ -87,7 +87,14 @@ impl<'l> Record<'l> {
                 }
             }
             Format::GoLog => record.source = line.starts_with("raft").then_some("raft"),
-            Format::GoPanic | Format::GoTrace | Format::Plain => {}
+            // A zap record that lost its start still has the fields after its message.
+            Format::Plain => {
+                if let Some(start) = body.find(r#""msg":""#) {
+                    record.read_fields(&body[start..]);
+                    (record.message, record.truncated) = (body.into(), false);
+                }
+            }
+            Format::GoPanic | Format::GoTrace => {}
         }
         record
     }
@@ -125,6 +132,10 @@ impl<'l> Record<'l> {
 
     /// The line as printable evidence: `message: error (field=value)`.
     pub(crate) fn summary(&self) -> String {
+        // The message of a fragment already includes its fields.
+        if self.header.format == Format::Plain {
+            return sanitize(&self.message);
+        }
         let mut text = self.message.to_string();
         if let Some(error) = self.field("error") {
             let _ = write!(text, ": {error}");

@@ -111,6 +111,7 @@ impl Scanner<'_> {
         stats.starts += later.starts;
         stats.crashes += later.crashes;
         stats.second_hand_lines += later.second_hand_lines;
+        stats.has_setup_lines |= later.has_setup_lines;
         stats.platform = stats.platform.or(later.platform);
         let first_times = [stats.first_time, later.first_time];
         stats.first_time = first_times.into_iter().flatten().min();

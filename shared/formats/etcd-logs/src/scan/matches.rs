@@ -92,8 +92,8 @@ pub(super) fn matches_fragment(text: &MessagePattern, record: &Record<'_>) -> bo
     };
     text.kind == TextKind::ZapMsg
         && record.header.format == Format::Plain
-        && record.message.contains(".go:")
-        // A fragment has no parsed `error` field, so `is_excluded` cannot check this.
+        && (record.message.contains(".go:") || record.message.contains(r#""msg":""#))
+        // A fragment may have no parsed `error` field, so `is_excluded` cannot check this.
         && (text.when_error.iter()).all(|error| record.message.contains(error.as_str()))
         && !is_excluded(text, record)
         && record.message.split(['"', '{', '\t']).any(is_message)

@@ -206,7 +206,7 @@ impl<'c> Scanner<'c> {
             return Some(other);
         }
         self.update_stats_and_time(line);
-        if line.text.contains(crate::PROBE_SERVER_NAME) {
+        if line.text.contains(crate::PROBE_SERVER_NAME) || is_own_read(line.text) {
             self.stats.recognized_lines += 1;
             return None;
         }
@@ -227,6 +227,16 @@ impl<'c> Scanner<'c> {
             matched |= self.apply_signatures(line, &record);
         }
         if producer == Producer::Starter && !matched {
+            return None;
+        }
+        if record.header.format == Format::Plain
+            && let Some((level, message)) = split_setup_line(line.text)
+        {
+            self.stats.has_setup_lines = true;
+            self.stats.recognized_lines += 1;
+            if level == "ERROR" && !matched {
+                self.run.summary.unmatched_error = Some(sanitize(message));
+            }
             return None;
         }
         let recognized = matched || self.is_about_etcd(line, &record);
@@ -252,9 +262,10 @@ impl<'c> Scanner<'c> {
             // etcd's client library writes this in the format of the server.
             return record.message.starts_with("retrying of ");
         }
-        // etcd's own plain lines have a source location, unless `has_bare_messages` is set. A known message
-        // without one is therefore an error of etcd that another program quotes.
-        let is_quoted_error = matched && !self.has_bare_messages && !line.text.contains(".go:");
+        // etcd's own plain lines have a source location or start at zap's message, unless
+        // `has_bare_messages` is set. Any other known message is an error that another program quotes.
+        let is_own = line.text.contains(".go:") || line.text.starts_with(r#""msg":""#);
+        let is_quoted_error = matched && !self.has_bare_messages && !is_own;
         line.meta.producer.is_other_program_about_etcd() || is_quoted_error
     }
 
@@ -437,6 +448,24 @@ impl<'c> Scanner<'c> {
             stats: self.stats,
         }
     }
+}
+
+/// Whether the line reports this tool's read of the key `health`. A check must not find its own traces.
+fn is_own_read(text: &str) -> bool {
+    // `etcdctl endpoint health` reads the same key without options. Its timeouts are real evidence.
+    text.contains(r#"key:\"health\""#)
+        && !text.contains("range_end:")
+        && (text.contains("limit:1 ") && text.contains("keys_only:true")
+            || text.contains("user name is empty"))
+}
+
+/// Returns the level and message of `etcd 07:32:27.10 INFO  ==> …`, which Bitnami's scripts write.
+fn split_setup_line(text: &str) -> Option<(&str, &str)> {
+    let (header, message) = text.split_once(" ==>")?;
+    let mut words = header.split_ascii_whitespace().rev();
+    let (level, _time, program) = (words.next()?, words.next()?, words.next()?);
+    (program == "etcd" && matches!(level, "DEBUG" | "INFO" | "WARN" | "ERROR"))
+        .then(|| (level, message.trim_ascii()))
 }
 
 /// Whether an error only says that the other side left, as clients and probes do all the time.

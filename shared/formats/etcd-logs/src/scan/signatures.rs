@@ -309,6 +309,9 @@ impl Scanner<'_> {
                 .entry(matched.signature_index)
                 .or_insert_with(|| Tally::new(line, self.time, self.file.clone()));
             tally.add(line, self.time, matched.text_index, peer);
+            if signature.is_slow_request() {
+                tally.note_duration(signature, record);
+            }
             if signature.group == NETWORK_GROUP
                 && let Some(host) = rejected_host(record)
             {

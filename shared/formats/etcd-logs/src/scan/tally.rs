@@ -4,18 +4,22 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::matches::captured_values;
 use super::start_error::unquote;
 use super::types::{Evidence, Hit, Line};
-use crate::catalogue::{Catalogue, START_GROUP};
+use crate::catalogue::{Catalogue, START_GROUP, Signature};
 use crate::format::{Header, Record};
 use crate::line::{hide_user_info, sanitize, truncate};
 
 /// The most peers, and the most clients, that a tally remembers.
 pub(super) const MAX_PEERS: usize = 32;
 const MAX_RECENT_TIMES: usize = 8;
+/// Lines are frequent if [`MAX_RECENT_TIMES`] of them fall within this time.
+const FREQUENT_WITHIN_SECONDS: i64 = 3600;
+/// Five times the duration from which etcd logs a request.
+const FAR_TOO_SLOW: SignedDuration = SignedDuration::from_millis(500);
 const MAX_SAMPLE_BYTES: usize = 8 * 1024;
 
 /// A copy of a line. An incident repeats a message millions of times, so evidence and captured values
@@ -58,6 +62,7 @@ pub(super) struct Tally {
     /// The indexes of other signatures that matched the same lines.
     pub(super) co_occurring: BTreeSet<usize>,
     recent: VecDeque<Timestamp>,
+    serious_at: Option<Timestamp>,
 }
 
 impl Tally {
@@ -85,6 +90,7 @@ impl Tally {
             has_lines_without_peer: false,
             co_occurring: BTreeSet::new(),
             recent: VecDeque::new(),
+            serious_at: None,
         }
     }
 
@@ -126,6 +132,29 @@ impl Tally {
             self.recent.pop_front();
         }
         self.recent.push_back(time);
+        self.note_frequency();
+    }
+
+    fn note_frequency(&mut self) {
+        if let Some(last) = self.recent.get(MAX_RECENT_TIMES - 1)
+            && last.as_second() - self.recent[0].as_second() <= FREQUENT_WITHIN_SECONDS
+        {
+            self.serious_at = Some(*last);
+        }
+    }
+
+    /// Judges the slow request that was just added. A duration that was cut off may have been long.
+    pub(super) fn note_duration(&mut self, signature: &Signature, record: &Record<'_>) {
+        // This spares the parsing during an incident, when the lines are frequent anyway.
+        if self.serious_at == self.last_time() {
+            return;
+        }
+        let took = captured_values(&signature.texts, record).remove("took");
+        let took = took.map(Into::into).or_else(|| record.field("duration"));
+        let took = took.and_then(|it| it.parse::<SignedDuration>().ok());
+        if took.is_none_or(|took| took >= FAR_TOO_SLOW) {
+            self.serious_at = self.last_time();
+        }
     }
 
     fn note_peer(&mut self, peer: &str) {
@@ -179,6 +208,8 @@ impl Tally {
         self.recent.make_contiguous().sort_unstable();
         self.recent
             .drain(..self.recent.len().saturating_sub(MAX_RECENT_TIMES));
+        self.serious_at = self.serious_at.max(later.serious_at);
+        self.note_frequency();
     }
 
     /// Converts the tally to a `Hit`, its form in the scan's result. Returns `None` if it counted no line.
@@ -214,6 +245,7 @@ impl Tally {
             together_with: co_occurring.map(|&it| signatures[it].id.clone()).collect(),
             is_resolved,
             recent: self.recent.into(),
+            serious_at: self.serious_at,
         })
     }
 }

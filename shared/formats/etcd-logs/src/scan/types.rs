@@ -47,6 +47,9 @@ pub struct Hit {
     pub is_resolved: bool,
     /// The times of the last eight occurrences, oldest first.
     pub recent: Vec<Timestamp>,
+    /// When the lines were last frequent, or last reported a request that was far too slow.
+    #[serde(skip)]
+    pub(crate) serious_at: Option<Timestamp>,
 }
 
 impl Hit {
@@ -61,6 +64,7 @@ impl Hit {
             peers: Vec::new(),
             clients: Vec::new(),
             together_with: Vec::new(),
+            serious_at: None,
             is_resolved: false,
             recent: Vec::new(),
         }
@@ -183,6 +187,9 @@ pub struct LogStats {
     /// Recognized lines that another program wrote about etcd.
     #[serde(skip)]
     pub second_hand_lines: u64,
+    /// Whether the log has lines of the script that Bitnami's image runs before etcd.
+    #[serde(skip)]
+    pub has_setup_lines: bool,
     /// Whether a bundle shows that this etcd is not the one behind Kubernetes.
     #[serde(skip)]
     pub is_of_application: bool,

@@ -104,6 +104,7 @@ fn classify_rancher_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unw
         "data store",
         "removed from the cluster",
         "alarm",
+        "Kubelet exited: ",
         "Starting k3s v",
         "Starting rke2 v",
     ];

@@ -74,6 +74,8 @@ pub(crate) fn names_etcd(text: &str) -> bool {
         "member/wal",
         "rafthttp",
         "rejected connection",
+        // This is etcd's own wording, unlike Go's other TLS errors.
+        "does not match any of DNSNames",
         "storage factory",
         "storage backend",
         "data store",
