@@ -414,10 +414,9 @@ fn rke2_is_restarted() {
     let operator = &Operator::new("rke2-restart", [Rke2; 3]);
     let mut scenarios = Scenarios::default();
     scenarios.run("updated program", || {
-        operator.shell(
-            2,
-            "sleep 1; touch $(systemctl cat rke2-server | grep -o '/[^ =]*/rke2 ')",
-        );
+        let binary = operator.lab.node(2).folder().join("usr/local/bin/rke2");
+        std::thread::sleep(Duration::from_secs(1));
+        lab::Run::new("touch").arg(binary).succeed();
         operator.replace("restart n3 --ssh n1 --yes", REFUSED, &["may upgrade etcd"]);
     });
     scenarios.run("flag of an earlier reset", || {

@@ -84,7 +84,7 @@ impl StartSafety {
 impl std::fmt::Display for Hazard {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::NoData => "it has no data, and could form an empty cluster",
+            Self::NoData => "it has no data or no write-ahead log, and could form an empty cluster",
             Self::Forced => "after --force-new-cluster, it would make the other members exit",
             Self::OtherIdentity => "its data is not that of the listed member",
             Self::NewLog => {

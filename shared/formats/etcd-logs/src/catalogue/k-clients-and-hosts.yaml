@@ -679,6 +679,23 @@ signatures:
       - text: "mvcc: required revision has been compacted"
         kind: any
 
+  - id: unknown-user
+    severity: info
+    rank: 91
+    origin: other
+    writers: etcd
+    title: "a client's certificate names no etcd user"
+    meaning: >-
+      Authentication is enabled, and etcd refused a client that did not log in. A health check
+      without --user causes this too.
+    remedy: >-
+      If that client needs access, give it a user and password.
+    references:
+      - "etcd auth/store.go"
+    texts:
+      - text: "cannot find a user for permission check"
+        kind: any
+
   - id: dial-canceled
     severity: info
     rank: 91

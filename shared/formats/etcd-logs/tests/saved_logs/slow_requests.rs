@@ -79,3 +79,13 @@ fn the_tools_own_reads_are_not_evidence() {
         );
     }
 }
+
+#[test]
+fn a_check_without_a_login_is_not_evidence() {
+    let lines = (1..50).map(|at| zap(at, "error", "cannot find a user for permission check", ""));
+    let diagnosis = diagnose(String::from_iter(lines));
+    assert!(!matches!(
+        diagnosis.verdict,
+        Verdict::Warning | Verdict::Damaged
+    ));
+}
