@@ -209,6 +209,7 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
             "talosctl etcd snapshot",
             "talosctl get addresses",
             "talosctl reset",
+            "talosctl service",
         ],
     ),
     (

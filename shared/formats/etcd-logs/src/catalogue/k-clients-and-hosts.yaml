@@ -694,7 +694,7 @@ signatures:
       - "etcd auth/store.go"
     texts:
       - text: "cannot find a user for permission check"
-        kind: any
+        kind: zap-msg
 
   - id: dial-canceled
     severity: info
