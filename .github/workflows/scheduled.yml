@@ -33,9 +33,9 @@ jobs:
           - soak incidents
           - soak recover-histories
           - soak faults-3.5
+          - soak statefulsets
           - soak released-runs
           - soak released-runs-kubeadm
-          - soak statefulsets
           - soak replace-pairs
           - soak kubeadm-requests
           - soak kubeadm-steps

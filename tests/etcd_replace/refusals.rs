@@ -582,11 +582,16 @@ const NOT_HERE: &[(&str, &str)] = &[
 #[test]
 fn every_refusal_has_its_test() {
     let tests = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests");
-    let sources: String = ["etcd_replace", "etcd_kubeadm", "etcd_maintenance"]
-        .iter()
-        .flat_map(|suite| fs::read_dir(format!("{tests}/{suite}")).unwrap())
-        .filter_map(|file| fs::read_to_string(file.unwrap().path()).ok())
-        .collect();
+    let sources: String = [
+        "etcd_replace",
+        "etcd_kubeadm",
+        "etcd_maintenance",
+        "etcd_statefulsets",
+    ]
+    .iter()
+    .flat_map(|suite| fs::read_dir(format!("{tests}/{suite}")).unwrap())
+    .filter_map(|file| fs::read_to_string(file.unwrap().path()).ok())
+    .collect();
     // The ids from `TooLate` on belong to `rollback` and `cleanup`.
     for id in RefusalId::ALL.iter().filter(|id| **id < RefusalId::TooLate) {
         let excused = NOT_HERE.iter().any(|(excused, _)| *excused == id.as_str());
