@@ -6,7 +6,7 @@
 use core::ffi::CStr;
 use core::mem::MaybeUninit;
 
-use rustix::fs::{MemfdFlags, Mode, OFlags, RawDir, SeekFrom};
+use rustix::fs::{MemfdFlags, Mode, OFlags, RawDir};
 use rustix::io::{Errno, Result};
 
 use crate::arguments::Command;
