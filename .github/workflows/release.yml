@@ -24,7 +24,7 @@ jobs:
           grep -qxF "repository = \"$GITHUB_SERVER_URL/$GITHUB_REPOSITORY\"" Cargo.toml ||
             { echo "::error::set repository in Cargo.toml to this repository's URL"; exit 1; }
   build:
-    needs: version
+    needs: tests
     strategy:
       matrix:
         include:
@@ -48,9 +48,9 @@ jobs:
           path: |
             target/dist/*.tar.gz
             target/dist/*.cdx.json
-  reproducible:
+  tests:
     needs: version
-    uses: ./.github/workflows/reproducible.yml
+    uses: ./.github/workflows/ci.yml
   advisories:
     runs-on: ubuntu-24.04
     steps:
@@ -80,7 +80,7 @@ jobs:
           include-hidden-files: true
   publish:
     # Has the right to publish, hence runs no code of this repository or its dependencies.
-    needs: [collect, reproducible, advisories]
+    needs: [collect, advisories]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
