@@ -248,6 +248,8 @@ impl Recovery {
             return Ok(());
         }
         self.doubt_result(vec![name.clone()]);
+        // Once the data is set aside, a resumed run could no longer find this out.
+        self.save_record()?;
         let mut listed = losses::load(&self.context.run());
         let found = Vec::from_iter(data.difference(&kept).await.ok());
         if !containment.needs_consent()
