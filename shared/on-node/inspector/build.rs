@@ -1,15 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Builds `program/` as a static binary for every Linux architecture whose standard library is
-//! installed, and compresses it for the crate to embed.
+//! installed, for the crate to embed. It is not compressed, because every repair would have to unpack it.
 #![allow(clippy::print_stdout)]
 
 use std::error::Error;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
-use std::{env, fs, io};
-
-use lzma_rust2::{LzmaOptions, LzmaWriter};
+use std::{env, fs};
 
 #[allow(dead_code)]
 #[path = "../helper/build.rs"]
@@ -47,12 +45,8 @@ fn main() -> Result<(), Box<dyn Error>> {
             build(triple, &target_dir).inspect_err(warn).ok()
         });
         let Some(binary) = built else { continue };
-        let path = out.join(format!("etcd-inspector-{architecture}.lzma"));
-        let file = io::BufWriter::new(fs::File::create(&path)?);
-        // 6 is the default compression level, and `None` leaves the size out of the header.
-        let mut encoder = LzmaWriter::new_use_header(file, &LzmaOptions::with_preset(6), None)?;
-        io::copy(&mut fs::File::open(binary)?, &mut encoder)?;
-        encoder.finish()?.into_inner()?;
+        let path = out.join(format!("etcd-inspector-{architecture}"));
+        fs::copy(binary, &path)?;
         writeln!(
             embedded,
             "    ({architecture:?}, include_bytes!({path:?})),"

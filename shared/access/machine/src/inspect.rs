@@ -40,7 +40,7 @@ impl dyn Machine + '_ {
             None => {
                 self.run_helper(
                     &[&["exec", HELPER_INPUT], arguments].concat(),
-                    &binary_for(self).await?,
+                    binary_for(self).await?,
                 )
                 .await
             }
@@ -73,7 +73,7 @@ impl RemoteMachine {
                 .await
                 .map_err(|error| error.to_string())?;
             // A failure leaves the line without a number.
-            let (_, mut line) = (process.stdio.write_all(&binary).await, String::new());
+            let (_, mut line) = (process.stdio.write_all(binary).await, String::new());
             let _ = BufReader::new(&mut process.stdio)
                 .read_line(&mut line)
                 .await;
@@ -91,21 +91,16 @@ impl RemoteMachine {
 
 /// Reads the architecture from the ELF header of a program that runs on the node.
 #[cfg(feature = "inspector")]
-async fn binary_for(machine: &dyn Machine) -> Result<Vec<u8>, String> {
+async fn binary_for(machine: &dyn Machine) -> Result<&'static [u8], String> {
     let header = machine
         .read_range("/proc/self/exe", 0, inspector::ELF_HEADER_BYTES)
         .await
         .map_err(|error| error.to_string())?;
-    // Unpacking on this thread would add to the times of concurrent probes.
-    let binary =
-        tokio::task::spawn_blocking(move || inspector::binary_for_elf_header(&header)).await;
-    Ok(binary
-        .ok()
-        .flatten()
+    Ok(inspector::binary_for_elf_header(&header)
         .ok_or("this build has no inspector for the node's architecture")?)
 }
 
 #[cfg(not(feature = "inspector"))]
-async fn binary_for(_: &dyn Machine) -> Result<Vec<u8>, String> {
+async fn binary_for(_: &dyn Machine) -> Result<&'static [u8], String> {
     Err("this build has no inspector".to_owned())
 }

@@ -18,6 +18,7 @@ pub mod systemd;
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod tests;
+mod version;
 
 use std::sync::Arc;
 
@@ -26,9 +27,9 @@ pub use interface::{CommandOutput, HELPER_INPUT, HELPER_NAME, Machine, Metadata,
 #[cfg(target_os = "linux")]
 pub use local::LocalMachine;
 use node_helper::HelperSource;
-pub use node_helper::long_version;
 pub use read_plan::ReadPlan;
 pub use remote::{RemoteMachine, SLOW_ROUND_TRIP, connect_to_agent};
+pub use version::long_version;
 
 /// Returns this machine, if it runs Linux and can therefore be an etcd node.
 pub fn local(helper: &HelperSource) -> Option<Arc<dyn Machine>> {

@@ -21,7 +21,7 @@ impl Architecture {
         }
     }
 
-    fn name(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::X86_64 => "x86_64",
             Self::Aarch64 => "aarch64",
@@ -35,21 +35,6 @@ pub fn binary(architecture: Architecture) -> Option<&'static [u8]> {
         .iter()
         .find(|(name, _)| *name == architecture.name())
         .map(|(_, bytes)| *bytes)
-}
-
-/// What a plugin's `--version` prints after its name: the version, then the embedded helpers.
-pub fn long_version(version: &str) -> String {
-    let names: Vec<&str> = [
-        ("amd64", Architecture::X86_64),
-        ("arm64", Architecture::Aarch64),
-    ]
-    .into_iter()
-    .filter_map(|(name, architecture)| binary(architecture).and(Some(name)))
-    .collect();
-    match names[..] {
-        [] => format!("{version}\nnode helpers: none"),
-        _ => format!("{version}\nnode helpers: {}", names.join(", ")),
-    }
 }
 
 #[cfg(test)]

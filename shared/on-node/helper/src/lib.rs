@@ -9,7 +9,7 @@ mod output;
 mod requests;
 mod source;
 
-pub use embedded::{Architecture, binary, long_version};
+pub use embedded::{Architecture, binary};
 pub use output::{Kind, Outcome, Stat, UnexpectedLine, linux_error, parse, read_content};
 pub use requests::encode_arguments;
 pub use source::HelperSource;

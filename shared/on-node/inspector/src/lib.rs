@@ -3,34 +3,32 @@
 //! The static binary that checks etcd's files on a node, so that they need not be copied from it.
 //! `program/` holds its source and describes its commands.
 
-use std::io::Read as _;
-
-use lzma_rust2::LzmaReader;
-
 const EMBEDDED: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/embedded.rs"));
 
 /// The number of bytes of an ELF header that [`binary_for_elf_header`] needs.
 pub const ELF_HEADER_BYTES: u64 = 20;
 
 /// The inspector for the architecture of the program that starts with `header`, if this build has one.
-pub fn binary_for_elf_header(header: &[u8]) -> Option<Vec<u8>> {
+pub fn binary_for_elf_header(header: &[u8]) -> Option<&'static [u8]> {
     // Bytes 18 and 19 are the little-endian field `e_machine`: EM_X86_64 is 62, EM_AARCH64 is 183.
     let architecture = match header.get(18..20)? {
         [62, 0] => "x86_64",
         [183, 0] => "aarch64",
         _ => return None,
     };
-    let (_, compressed) = EMBEDDED.iter().find(|(name, _)| *name == architecture)?;
-    let mut binary = Vec::new();
-    // The data comes from this build, so it needs no memory limit. It has no preset dictionary.
-    let mut reader = LzmaReader::new_mem_limit(*compressed, u32::MAX, None).ok()?;
-    reader.read_to_end(&mut binary).ok()?;
-    Some(binary)
+    binary(architecture)
+}
+
+/// The inspector for `x86_64` or `aarch64`, if this build has one.
+pub fn binary(architecture: &str) -> Option<&'static [u8]> {
+    Some(EMBEDDED.iter().find(|(name, _)| *name == architecture)?.1)
 }
 
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod tests {
+    use std::io::Read as _;
+
     use super::*;
 
     #[test]

@@ -1,0 +1,24 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Lists the programs for nodes that this build embeds.
+
+use node_helper::Architecture;
+
+/// What a plugin's `--version` prints after its name.
+pub fn long_version(version: &str) -> String {
+    let helpers = architectures(|it| node_helper::binary(it).is_some());
+    #[cfg(feature = "inspector")]
+    let inspectors = architectures(|it| inspector::binary(it.name()).is_some());
+    #[cfg(not(feature = "inspector"))]
+    let inspectors = architectures(|_| false);
+    format!("{version}\nnode helpers: {helpers}\nnode inspectors: {inspectors}")
+}
+
+fn architectures(is_embedded: fn(Architecture) -> bool) -> &'static str {
+    match [Architecture::X86_64, Architecture::Aarch64].map(is_embedded) {
+        [true, true] => "amd64, arm64",
+        [true, false] => "amd64",
+        [false, true] => "arm64",
+        [false, false] => "none",
+    }
+}
