@@ -145,7 +145,10 @@ pub fn environment(
     access.kube.request_timeout = options.choices.request_timeout;
     Ok(Environment {
         options,
-        settings: access::settings(&access)?,
+        settings: access::Settings {
+            silent_ports: Some(Default::default()),
+            ..access::settings(&access)?
+        },
         printer,
         backend: Rc::new(NetworkBackend),
     })

@@ -18,6 +18,7 @@ use tonic::transport::Channel;
 
 use super::error_recorder::{ErrorRecorder, FirstError};
 use super::{Endpoint, EtcdError};
+use crate::silent_ports::{Silence, SilentPorts, Stage};
 
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -58,6 +59,7 @@ pub struct Dialer {
     /// The time of the first connection to any member. Members are dialled together, so it is the shortest.
     link_time: Arc<OnceLock<Duration>>,
     stream_window_bytes: u32,
+    silent_ports: Option<SilentPorts>,
 }
 
 impl Dialer {
@@ -67,6 +69,7 @@ impl Dialer {
             tls,
             factory: Arc::new(Tcp),
             link_time: Arc::default(),
+            silent_ports: None,
             // HTTP/2's default window of 64 kB would slow down snapshots.
             stream_window_bytes: 4 << 20,
             dial_timeout,
@@ -78,6 +81,15 @@ impl Dialer {
     pub fn with_tunnel(mut self, factory: Arc<dyn StreamFactory>) -> Self {
         self.factory = factory;
         self
+    }
+
+    /// Waits only briefly for the ports in `silent_ports`, and adds those that time out.
+    #[must_use]
+    pub fn with_silent_ports(self, silent_ports: Option<SilentPorts>) -> Self {
+        Self {
+            silent_ports,
+            ..self
+        }
     }
 
     #[must_use]
@@ -121,6 +133,34 @@ impl Dialer {
         endpoint: &Endpoint,
         h2: bool,
     ) -> Result<Box<dyn Stream>, EtcdError> {
+        let result = self.dial(endpoint, h2).await;
+        match (&self.silent_ports, self.silence_of(&result)) {
+            (Some(ports), Some(silence)) => {
+                let target = (self.clone().with_silent_ports(None), endpoint.clone());
+                ports.watch(endpoint, silence, move || {
+                    let (dialer, endpoint) = target.clone();
+                    async move { dialer.silence_of(&dialer.dial(&endpoint, h2).await) }
+                });
+            }
+            (Some(ports), None) => ports.forget(endpoint),
+            (None, _) => {}
+        }
+        result
+    }
+
+    fn silence_of(&self, result: &Result<Box<dyn Stream>, EtcdError>) -> Option<Silence> {
+        let stage = match result {
+            Err(EtcdError::DialTimeout { .. }) => Stage::Connection,
+            Err(EtcdError::HandshakeTimeout { .. }) => Stage::Handshake,
+            _ => return None,
+        };
+        Some(Silence {
+            stage,
+            dial_timeout: self.dial_timeout,
+        })
+    }
+
+    async fn dial(&self, endpoint: &Endpoint, h2: bool) -> Result<Box<dyn Stream>, EtcdError> {
         let name = endpoint.to_string();
         let is_connected = AtomicBool::new(false);
         let open = async {
@@ -145,23 +185,36 @@ impl Dialer {
         };
         let open = base::log::timed(format!("connect to {name}"), open);
         let (mut open, began) = (std::pin::pin!(open), tokio::time::Instant::now());
-        let mut result = timeout(self.dial_timeout(), &mut open).await;
-        // Another member's connection may have shown meanwhile that the link is slow.
-        let time_limit = self.dial_timeout();
-        if result.is_err() {
-            result = tokio::time::timeout_at(began + time_limit, open).await;
+        // The limit is computed again after each wait, because another connection may show that the link is slow.
+        let mut limit = self.dial_timeout() / 10 + self.link_allowance();
+        loop {
+            if let Ok(result) = tokio::time::timeout_at(began + limit, &mut open).await {
+                if result.is_ok() {
+                    let _ = self.link_time.set(began.elapsed().min(self.dial_timeout));
+                }
+                return result;
+            }
+            let timeout = self.dial_timeout();
+            let result = Err(match is_connected.load(Ordering::Relaxed) {
+                true => EtcdError::HandshakeTimeout {
+                    endpoint: name.clone(),
+                    timeout,
+                },
+                false => EtcdError::DialTimeout {
+                    endpoint: name.clone(),
+                    timeout,
+                },
+            });
+            let is_known = self
+                .silent_ports
+                .as_ref()
+                .zip(self.silence_of(&result))
+                .is_some_and(|(ports, silence)| ports.has(endpoint, silence));
+            if is_known || limit >= timeout {
+                return result;
+            }
+            limit = timeout;
         }
-        if matches!(result, Ok(Ok(_))) {
-            let _ = self.link_time.set(began.elapsed().min(self.dial_timeout));
-        }
-        result.unwrap_or_else(|_| {
-            let (endpoint, timeout) = (name.clone(), time_limit);
-            Err(if is_connected.load(Ordering::Relaxed) {
-                EtcdError::HandshakeTimeout { endpoint, timeout }
-            } else {
-                EtcdError::DialTimeout { endpoint, timeout }
-            })
-        })
     }
 
     pub async fn connect(&self, endpoint: &Endpoint) -> Result<Connection, EtcdError> {

@@ -50,7 +50,7 @@ async fn is_heard(
     let mut bytes_before = Vec::new();
     let mut sampled_at = Timestamp::MIN;
     for peer in &peers {
-        let baseline = earliest_sample(listeners, peer)?;
+        let baseline = earliest_sample(listeners, peer, id)?;
         bytes_before.push(received_bytes(&baseline, id));
         sampled_at = sampled_at.max(baseline.taken_at?);
     }
@@ -74,15 +74,24 @@ async fn is_heard(
     }
 }
 
-/// Returns the peer's metrics from the time of the ssh logins, or else those from its probe.
+/// Returns the peer's oldest metrics since which it has received nothing from the `silent` member. They can be from
+/// the ssh logins or an earlier observation, so that a command waits for the window only once.
 fn earliest_sample(
     listeners: &HttpListeners<'_>,
     peer: &MemberObservation,
+    silent: MemberId,
 ) -> Option<MetricSample> {
-    let (id, probe_sample) = (peer.id()?, &peer.metrics.value()?.now);
-    let early = listeners.nodes.early_samples();
-    let early_sample = early.iter().find(|sample| is_sample_of_member(sample, id));
-    Some(early_sample.unwrap_or(probe_sample).clone())
+    let (id, now) = (peer.id()?, &peer.metrics.value()?.now);
+    let mut early = listeners.nodes.early_samples();
+    early.retain(|sample| {
+        !is_sample_of_member(sample, id)
+            || received_bytes(sample, silent) == received_bytes(now, silent)
+    });
+    if let Some(sample) = early.iter().find(|sample| is_sample_of_member(sample, id)) {
+        return Some(sample.clone());
+    }
+    early.extend(is_sample_of_member(now, id).then(|| now.clone()));
+    Some(now.clone())
 }
 
 fn received_bytes(peer: &MetricSample, from: MemberId) -> f64 {

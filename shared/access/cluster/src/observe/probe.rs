@@ -137,7 +137,9 @@ impl Prober {
             ..access.tls.clone()
         };
         Ok(Self {
-            dialer: access.dialer()?,
+            dialer: access
+                .dialer()?
+                .with_silent_ports(access.settings.silent_ports.clone()),
             etcdctl: access.etcdctl.clone(),
             // A port-forward ends at the pod's loopback address, where the peer port does not listen.
             reaches_peers: !matches!(

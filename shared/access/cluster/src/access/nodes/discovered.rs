@@ -72,7 +72,7 @@ pub struct DiscoveredNodes {
     nodes: Arc<Mutex<Vec<DiscoveredNode>>>,
     /// The endpoints whose dial timed out during the discovery, so that a check waits for them only once.
     dial_failures: Arc<Mutex<Vec<(Endpoint, EtcdError)>>>,
-    /// Metrics read during a slow ssh login. Later ones are compared to see if peers still hear a member.
+    /// Metrics from a slow ssh login or an earlier observation, which show whether peers still hear a member.
     early_samples: Arc<Mutex<Vec<MetricSample>>>,
 }
 

@@ -68,6 +68,8 @@ pub struct Settings {
     /// Whether the cluster may be changed. Unlike a check, a repair waits for every source, such as the
     /// login to a node whose etcd ports do not respond.
     pub is_repair: bool,
+    /// Set for a command that observes the cluster repeatedly. Only the probes of an observation use it.
+    pub silent_ports: Option<etcd_api::SilentPorts>,
     /// Shows progress, such as a spinner or the name of a node that is slow to accept the ssh connection.
     pub progress: Option<Printer>,
 }
@@ -166,6 +168,7 @@ impl Settings {
             disposable: None,
             include_other_clusters: false,
             is_repair: false,
+            silent_ports: None,
             progress: None,
         })
     }

@@ -193,6 +193,12 @@ impl SshDiscovery<'_> {
                     give_up,
                 )
                 .await
+                .inspect(|_| {
+                    self.settings
+                        .silent_ports
+                        .iter()
+                        .for_each(etcd_api::SilentPorts::clear)
+                })
             }
         };
         let names = [node_name.clone(), address, Some(destination.host.clone())];

@@ -49,13 +49,17 @@ impl ReachedNode {
         address.parse::<IpAddr>().is_ok().then_some(address)
     }
 
-    /// Stores the metrics of the member at `host`. `observe::peer_traffic` needs two samples, seconds apart,
-    /// to see whether an unreachable member still sends to its peers. Sampling now saves that wait.
-    async fn sample(&self, settings: &Settings, host: String) -> Option<()> {
+    fn dialer(&self, settings: &Settings) -> Option<Dialer> {
         let tunnel = DiscoveredNodes::default();
         tunnel.set(vec![self.node.clone()]);
         let tls = Arc::new(client_config(self.tls.as_ref()?).ok()?);
-        let dialer = Dialer::new(tls, settings.dial_timeout).with_tunnel(Arc::new(tunnel));
+        Some(Dialer::new(tls, settings.dial_timeout).with_tunnel(Arc::new(tunnel)))
+    }
+
+    /// Stores the metrics of the member at `host`. `observe::peer_traffic` needs two samples, seconds apart,
+    /// to see whether an unreachable member still sends to its peers. Sampling now saves that wait.
+    async fn sample(&self, settings: &Settings, host: String) -> Option<()> {
+        let dialer = self.dialer(settings)?;
         let endpoint = Endpoint {
             host,
             ..self.client_endpoint.clone()
@@ -105,12 +109,43 @@ impl PortProbe {
     /// otherwise, or during a repair, which waits even for slow logins.
     pub async fn wait_until_unreachable(&self, settings: &Settings, host: &str) -> String {
         self.hosts.send_modify(|hosts| hosts.push(host.to_owned()));
-        if !settings.is_repair
-            && let Some(reason) = self.dial(settings, host).await
-        {
+        if settings.is_repair {
+            self.watch(settings, host).await;
+        } else if let Some(reason) = self.dial(settings, host).await {
             return reason;
         }
         pending().await
+    }
+
+    /// Starts the dials and samples that the observation will need, so that its waits overlap with a late login.
+    async fn watch(&self, settings: &Settings, host: &str) -> Option<()> {
+        sleep(settings.dial_timeout).await;
+        let origin = self.origin.borrow().clone()?;
+        let address = origin.address_of(host)?;
+        let dialer = origin
+            .dialer(settings)?
+            .with_silent_ports(settings.silent_ports.clone());
+        let endpoints = [&origin.client_endpoint, &origin.peer_endpoint].map(|template| Endpoint {
+            host: address.clone(),
+            tls: false,
+            ..template.clone()
+        });
+        let dials = join_all(
+            endpoints
+                .iter()
+                .map(|it| dialer.open_stream(it, /* h2 */ false)),
+        );
+        tokio::join!(dials, self.sample_others(settings, &origin, &address));
+        Some(())
+    }
+
+    async fn sample_others(&self, settings: &Settings, origin: &ReachedNode, address: &str) {
+        let hosts = self.hosts.borrow().clone();
+        let mut others =
+            BTreeSet::from_iter(hosts.iter().filter_map(|host| origin.address_of(host)));
+        others.insert(origin.client_endpoint.host.clone());
+        others.remove(address);
+        join_all(others.into_iter().map(|host| origin.sample(settings, host))).await;
     }
 
     /// Dials `host` from `origin`, the first node that was reached, assuming that both use the same etcd
@@ -127,12 +162,7 @@ impl PortProbe {
         // Sample the other members meanwhile. This never completes, so only the dials end the wait.
         let sample_others = async {
             sleep(USUAL_DIAL_TIME).await;
-            let hosts = self.hosts.borrow().clone();
-            let mut others =
-                BTreeSet::from_iter(hosts.iter().filter_map(|host| origin.address_of(host)));
-            others.insert(origin.client_endpoint.host.clone());
-            others.remove(&address);
-            join_all(others.into_iter().map(|host| origin.sample(settings, host))).await;
+            self.sample_others(settings, &origin, &address).await;
             pending::<bool>().await
         };
         // `Ok` means that a dial ended before the timeout, so a refused connection is an answer too.
