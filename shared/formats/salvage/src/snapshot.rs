@@ -103,7 +103,15 @@ pub(crate) fn write_snapshot(
         writer.finish()?;
         // The meta pages come first but are written last, so the checksum takes a pass of its own.
         file.rewind()?;
-        let checksum = etcd_files::snapshot_checksum(&file)?;
+        let checksum = std::thread::scope(|scope| {
+            let sync = std::thread::Builder::new().spawn_scoped(scope, || file.sync_data());
+            let checksum = etcd_files::snapshot_checksum(&file);
+            // The kernel reports a failed write only once. Without a thread, the last sync does all the work.
+            sync.ok()
+                .and_then(|thread| thread.join().ok())
+                .transpose()
+                .and(checksum)
+        })?;
         file.write_all(&checksum)?;
         file.sync_all()
     };
