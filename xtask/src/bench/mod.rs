@@ -14,6 +14,7 @@ mod logs;
 mod maintenance;
 mod memory;
 mod outage;
+mod outage_repairs;
 mod recover;
 mod replace;
 mod salvage;
@@ -47,7 +48,7 @@ pub enum Bench {
     Health(health::BenchHealth),
     /// `kubectl etcd-health --ssh` beside one `ssh NODE sudo etcdctl endpoint status`
     Ssh,
-    /// `kubectl etcd-health` without a quorum and with a dead machine, beside the healthy check
+    /// `kubectl etcd-health` without a quorum and with a dead machine, and the repairs of such outages
     Outage,
     /// Health, `node`, `recover` and `top` over a slow link, beside one `ssh NODE sudo etcdctl`
     Vpn(vpn::BenchVpn),

@@ -63,11 +63,8 @@ pub fn run(printer: Printer) -> Result<ExitCode, ShownError> {
 
     on_others("systemctl start --no-block etcd")?;
     lab.wait_healthy()?;
-    for chain in ["INPUT", "OUTPUT"] {
-        lab.node(2)
-            .in_network(["iptables", "-w", "-I", chain, "-j", "DROP"])
-            .ok()?;
-    }
+    is_met &= super::outage_repairs::measure(&lab, &programs.plugin("replace")?, printer)?;
+    firewall(&lab, "-I")?;
     for (name, command, healthy) in [
         ("ssh, one named, one dead", &mut one, healthy_one),
         ("ssh, all named, one dead", &mut all, healthy_all),
@@ -141,4 +138,14 @@ pub(super) fn wait_for_no_leader(etcdctl: impl Fn() -> Run) -> lab::Result<()> {
         let status = status.map_err(|error| error.to_string())?;
         status.contains("no leader").then_some(()).ok_or(status)
     })
+}
+
+/// Inserts (`-I`) or deletes (`-D`) the rules with which the third node drops all packets.
+pub(super) fn firewall(lab: &ServiceLab, action: &str) -> lab::Result<()> {
+    for chain in ["INPUT", "OUTPUT"] {
+        lab.node(2)
+            .in_network(["iptables", "-w", action, chain, "-j", "DROP"])
+            .ok()?;
+    }
+    Ok(())
 }

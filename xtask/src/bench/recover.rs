@@ -16,7 +16,7 @@ use super::replace::{fresh, load};
 use super::{by_hand, filler};
 
 const MAX_RATIO: f64 = 1.5;
-const MAX_WRITABLE_RATIO: f64 = 2.0;
+const MAX_WRITABLE_RATIO: f64 = 1.8;
 const MAX_MEMORY_MB: u64 = 150;
 
 /// Arguments of `bench recover`.

@@ -30,7 +30,7 @@ pub struct BenchReplace {
 }
 
 /// Aim: ours within so many times the script.
-const LIMIT: f64 = 1.3;
+const LIMIT: f64 = 1.1;
 /// Which node's member is replaced.
 pub(super) const TARGET: usize = 1;
 /// A gigabyte is read by etcd before it answers.

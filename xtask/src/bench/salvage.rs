@@ -14,7 +14,7 @@ use super::filler::fill;
 use super::health::Programs;
 
 /// How many times as long as `etcdutl defrag` the rebuilding may take.
-const MAX_TIMES: f64 = 3.0;
+const MAX_TIMES: f64 = 1.0;
 const MAX_MEGABYTES: f64 = 300.0;
 /// How much more a megabyte may cost in a larger database than in the smallest.
 const LINEAR: f64 = 1.5;
@@ -87,7 +87,7 @@ impl BenchSalvage {
             let ours = ours.map_err(failed)?;
             let times = ours.seconds / theirs.seconds;
             printer.data(&format!(
-                "| {size:.0} | {:.1} | {:.0} | {:.1} | {times:.1} |",
+                "| {size:.0} | {:.1} | {:.0} | {:.1} | {times:.2} |",
                 ours.seconds, ours.megabytes, theirs.seconds
             ));
             let cost = (ours.seconds / size, ours.megabytes / size);

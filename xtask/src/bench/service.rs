@@ -12,7 +12,7 @@ use super::health::{Programs, compare};
 use super::times::{Times, line, row, seconds};
 
 /// The plugin may take this many times as long as the script.
-const LIMIT: f64 = 1.3;
+const LIMIT: f64 = 1.1;
 const TARGET: usize = 1;
 
 /// The same steps without any check, in one ssh session on the broken node. `$1` is a healthy

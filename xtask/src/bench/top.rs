@@ -131,7 +131,7 @@ impl BenchTop {
                 file.seconds,
                 "etcdutl snapshot status",
                 status.seconds,
-                0.5,
+                1.2,
             ),
             (
                 "live without sampling, s",
