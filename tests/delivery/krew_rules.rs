@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use flate2::read::GzDecoder;
@@ -112,15 +113,37 @@ fn of_archive(dist: &Path, platform: &Value) {
     let mut modes = BTreeMap::new();
     let mut archive = Archive::new(GzDecoder::new(File::open(&path).expect("the archive")));
     for entry in archive.entries().expect("entries") {
-        let entry = entry.expect("an entry");
+        let mut entry = entry.expect("an entry");
         // krew: "unable to handle file type … in tar" for links.
         assert_eq!(entry.header().entry_type(), EntryType::Regular);
         let name = entry.path().expect("a name").display().to_string();
         assert!(!name.contains("..") && !name.starts_with('/'), "{name}");
+        if name == "NOTICE-crates.txt" {
+            let notices = std::io::read_to_string(&mut entry).expect("text");
+            for expected in ["Tokio Contributors", "Sean McArthur", "Brian Smith"] {
+                assert!(
+                    notices.contains(expected),
+                    "{uri} lacks the notice of {expected}"
+                );
+            }
+        }
+        if name == text(platform, "/bin") {
+            assert!(
+                (bytes.len() as u64) < entry.size(),
+                "{uri} is not compressed"
+            );
+        }
         modes.insert(name, entry.header().mode().expect("a mode"));
     }
     assert_eq!(modes.get(text(platform, "/bin")), Some(&0o755), "{modes:?}");
-    assert_eq!(modes.get("LICENSE"), Some(&0o644), "{modes:?}");
+    for name in [
+        "LICENSE",
+        "NOTICE-crates.txt",
+        "NOTICE-rust.html",
+        "NOTICE-musl.txt",
+    ] {
+        assert_eq!(modes.get(name), Some(&0o644), "{modes:?}");
+    }
     let helper = modes
         .iter()
         .find(|(name, _)| name.starts_with("kubectl_complete-"));
@@ -162,4 +185,33 @@ fn the_same_programs_are_the_same_archives_and_the_checksums_hold() {
         !parts.contains("pkg:cargo/kube@"),
         "docker-inspect-run has no kube: {parts}"
     );
+}
+
+/// Scripts stand in for the faulty binaries.
+#[test]
+fn a_faulty_binary_is_not_packed() {
+    for (script, message) in [
+        ("kill -SEGV $$", "does not start"),
+        (
+            "echo node helpers: none; echo node inspectors: amd64, arm64",
+            "lacks the node helper",
+        ),
+        (
+            "echo node helpers: amd64, arm64; echo node inspectors: none",
+            "lacks the node inspector",
+        ),
+    ] {
+        let stranger = Stranger::new();
+        let (binary, out) = (stranger.file("kubectl-etcd_health"), stranger.file("out"));
+        fs::write(&binary, format!("#!/bin/sh\n{script}\n")).expect("a script");
+        fs::set_permissions(&binary, fs::Permissions::from_mode(0o755)).expect("a mode");
+        let output = stranger.xtask(&[
+            "dist",
+            &format!("--from={}", stranger.home.path().display()),
+            &format!("--out={}", out.display()),
+        ]);
+        lab::assert_contains(&output.stderr, message);
+        assert_eq!(output.code, Some(1));
+        assert_eq!(fs::read_dir(out).expect("a directory").count(), 0);
+    }
 }

@@ -26,17 +26,11 @@ pub struct Entry {
 /// The file cannot be written.
 pub fn write(path: &Path, mut entries: Vec<Entry>) -> io::Result<()> {
     entries.sort_by(|a, b| a.name.cmp(&b.name));
-    // Only the debug binaries that the tests pack are this large, and compressing them takes minutes.
-    let is_debug_build = entries.iter().any(|entry| entry.content.len() > 16 << 20);
-    let level = if is_debug_build {
-        Compression::none()
-    } else {
-        Compression::best()
-    };
+
     let gzip = GzBuilder::new()
         .mtime(0)
         .operating_system(255)
-        .write(Vec::new(), level);
+        .write(Vec::new(), Compression::default());
     let mut tar = Builder::new(gzip);
     for entry in &entries {
         let mut header = Header::new_ustar();

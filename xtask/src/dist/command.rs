@@ -12,7 +12,7 @@ use super::archive::{self, Entry};
 use super::manifest::{REPOSITORY, archive_name};
 use super::package::{self, Package};
 use super::platform::Platform;
-use super::{build, checksums, index, manifest, sbom};
+use super::{build, check, checksums, index, manifest, notices, sbom};
 
 /// `cargo xtask dist`
 #[derive(Args, Debug)]
@@ -56,12 +56,14 @@ impl Dist {
                 Some(folder) => folder.clone(),
                 None => build::build(&root, &target, &root.join("target/dist-build"))?,
             };
-            let archives = pack(&root, &programs, &platform, &out)?;
+            check::binaries(&programs, &platform, printer)?;
+            let archives = pack(&root, &programs, &platform, &out, |package| {
+                notices::collect(&root, package, &target)
+            })?;
             if self.twice {
                 same_again(&root, &target, &platform, &archives, printer)?;
             }
             sbom::write(&root, &target, &out, VERSION)?;
-            tell(&programs, &platform, printer);
         }
         let mut files = files_of(&out)?;
         files.sort();
@@ -82,7 +84,10 @@ impl Dist {
 pub fn pack_for_krew(programs: &Path, out: &Path) -> Result<Vec<(PathBuf, PathBuf)>, ShownError> {
     let root = root()?;
     fs::create_dir_all(out).map_err(|error| unusable(out, error))?;
-    let archives = pack(&root, programs, &Platform::of_this_machine()?, out)?;
+    // These archives are not distributed, so they need no notices.
+    let archives = pack(&root, programs, &Platform::of_this_machine()?, out, |_| {
+        Ok(Vec::new())
+    })?;
     let manifests = manifest::write(&root.join("krew/templates"), out, out, VERSION, REPOSITORY)?;
     Ok(manifests.into_iter().zip(archives).collect())
 }
@@ -96,17 +101,19 @@ fn unusable(path: &Path, error: std::io::Error) -> ShownError {
     ShownError::failed(format!("\"{}\" cannot be read or written", path.display())).caused_by(error)
 }
 
-/// One archive per program: the program, the completion helper, the licence, its manual page.
+/// One archive per program: the program, the completion helper, the licence, its notices and its manual page.
 fn pack(
     root: &Path,
     programs: &Path,
     platform: &Platform,
     out: &Path,
+    notices: impl Fn(&Package) -> Result<Vec<Entry>, ShownError>,
 ) -> Result<Vec<PathBuf>, ShownError> {
     let mut archives = Vec::new();
     for package in &package::ALL {
         let path = out.join(archive_name(package, VERSION, platform));
-        let entries = entries(root, programs, package, platform)?;
+        let mut entries = entries(root, programs, package, platform)?;
+        entries.extend(notices(package)?);
         archive::write(&path, entries).map_err(|error| unusable(&path, error))?;
         archives.push(path);
     }
@@ -164,7 +171,9 @@ fn same_again(
         fs::remove_dir_all(&elsewhere).map_err(|error| unusable(&elsewhere, error))?;
     }
     let programs = build::build(root, target, &elsewhere.join("build"))?;
-    for again in pack(root, &programs, platform, &elsewhere)? {
+    for again in pack(root, &programs, platform, &elsewhere, |package| {
+        notices::collect(root, package, target)
+    })? {
         let name = again.file_name().unwrap_or_default();
         let first = archives
             .iter()
@@ -186,31 +195,6 @@ fn same_again(
         printer.data(&format!("built twice, the same: {one}  {name}"));
     }
     fs::remove_dir_all(&elsewhere).map_err(|error| unusable(&elsewhere, error))
-}
-
-/// Sizes, and that the programs start where they can be run.
-fn tell(programs: &Path, platform: &Platform, printer: Printer) {
-    for package in &package::ALL {
-        let path = programs.join(format!("{}{}", package.program, platform.suffix()));
-        let size = fs::metadata(&path)
-            .map(|data| data.len())
-            .unwrap_or_default();
-        let began = std::time::Instant::now();
-        let runs = std::process::Command::new(&path)
-            .arg("--version")
-            .output()
-            .is_ok_and(|output| output.status.success());
-        let start = if runs {
-            format!("starts in {:.1} ms", began.elapsed().as_secs_f64() * 1e3)
-        } else {
-            "does not run on this machine".to_owned()
-        };
-        printer.note(&format!(
-            "{}: {:.2} MB, {start}",
-            package.program,
-            size as f64 / 1e6
-        ));
-    }
 }
 
 /// What a release offers for download, whichever run made it.

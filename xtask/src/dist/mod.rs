@@ -5,11 +5,13 @@
 
 mod archive;
 mod build;
+mod check;
 mod checksums;
 mod command;
 mod index;
 pub mod krew;
 mod manifest;
+mod notices;
 pub mod package;
 pub mod platform;
 mod sbom;
