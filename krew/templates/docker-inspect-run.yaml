@@ -9,9 +9,9 @@ spec:
 {{homepage}}
   shortDescription: Print the docker run command of a container
   description: |
-    Prints the exact `docker run` command for any container of a Docker or
-    podman engine. It can also edit the command and re-create the container,
-    keeping the old one.
+    Prints the `docker run` command for a container of a Docker or podman
+    engine, and warns about settings that a command cannot express. It can also
+    edit the command and re-create the container, keeping the old one.
   caveats: |
     Completion (kubectl 1.26 or newer):
       kubectl docker-inspect-run completion install

@@ -9,7 +9,7 @@ spec:
   shortDescription: Diagnose etcd members and suggest fixes
   description: |
     Finds the etcd members of a cluster and reports what is wrong, why, and
-    what to do. It changes nothing, and it works when the API server is down.
+    what to do. It does not modify etcd, and works when the API server is down.
     It also checks saved logs, database files, snapshots and data directories.
   caveats: |
     Completion (kubectl 1.26 or newer):
