@@ -18,7 +18,7 @@ use tonic::transport::Channel;
 
 use super::error_recorder::{ErrorRecorder, FirstError};
 use super::{Endpoint, EtcdError};
-use crate::silent_ports::{Silence, SilentPorts, Stage};
+use crate::silent_ports::SilentPorts;
 
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -60,6 +60,7 @@ pub struct Dialer {
     link_time: Arc<OnceLock<Duration>>,
     stream_window_bytes: u32,
     silent_ports: Option<SilentPorts>,
+    frozen: tokio::sync::watch::Sender<Vec<Endpoint>>,
 }
 
 impl Dialer {
@@ -70,6 +71,7 @@ impl Dialer {
             factory: Arc::new(Tcp),
             link_time: Arc::default(),
             silent_ports: None,
+            frozen: Default::default(),
             // HTTP/2's default window of 64 kB would slow down snapshots.
             stream_window_bytes: 4 << 20,
             dial_timeout,
@@ -90,6 +92,15 @@ impl Dialer {
             silent_ports,
             ..self
         }
+    }
+
+    /// Tells all clones whose processes were just seen to be paused. They wait only briefly for such a handshake.
+    pub fn set_frozen(&self, endpoints: Vec<Endpoint>) {
+        self.frozen.send_replace(endpoints);
+    }
+
+    pub fn is_frozen(&self, endpoint: &Endpoint) -> bool {
+        self.frozen.borrow().contains(endpoint)
     }
 
     #[must_use]
@@ -134,30 +145,20 @@ impl Dialer {
         h2: bool,
     ) -> Result<Box<dyn Stream>, EtcdError> {
         let result = self.dial(endpoint, h2).await;
-        match (&self.silent_ports, self.silence_of(&result)) {
-            (Some(ports), Some(silence)) => {
+        let is_silent =
+            |result: &Result<_, _>| matches!(result, Err(EtcdError::DialTimeout { .. }));
+        match &self.silent_ports {
+            Some(ports) if is_silent(&result) => {
                 let target = (self.clone().with_silent_ports(None), endpoint.clone());
-                ports.watch(endpoint, silence, move || {
+                ports.watch(endpoint, self.dial_timeout, move || {
                     let (dialer, endpoint) = target.clone();
-                    async move { dialer.silence_of(&dialer.dial(&endpoint, h2).await) }
+                    async move { is_silent(&dialer.dial(&endpoint, h2).await) }
                 });
             }
-            (Some(ports), None) => ports.forget(endpoint),
-            (None, _) => {}
+            Some(ports) => ports.forget(endpoint),
+            None => {}
         }
         result
-    }
-
-    fn silence_of(&self, result: &Result<Box<dyn Stream>, EtcdError>) -> Option<Silence> {
-        let stage = match result {
-            Err(EtcdError::DialTimeout { .. }) => Stage::Connection,
-            Err(EtcdError::HandshakeTimeout { .. }) => Stage::Handshake,
-            _ => return None,
-        };
-        Some(Silence {
-            stage,
-            dial_timeout: self.dial_timeout,
-        })
     }
 
     async fn dial(&self, endpoint: &Endpoint, h2: bool) -> Result<Box<dyn Stream>, EtcdError> {
@@ -195,23 +196,23 @@ impl Dialer {
                 return result;
             }
             let timeout = self.dial_timeout();
-            let result = Err(match is_connected.load(Ordering::Relaxed) {
-                true => EtcdError::HandshakeTimeout {
+            if is_connected.load(Ordering::Relaxed) {
+                if limit >= timeout || self.is_frozen(endpoint) {
+                    return Err(EtcdError::HandshakeTimeout {
+                        endpoint: name.clone(),
+                        timeout: limit,
+                    });
+                }
+            } else if limit >= timeout
+                || self
+                    .silent_ports
+                    .iter()
+                    .any(|it| it.has(endpoint, self.dial_timeout))
+            {
+                return Err(EtcdError::DialTimeout {
                     endpoint: name.clone(),
                     timeout,
-                },
-                false => EtcdError::DialTimeout {
-                    endpoint: name.clone(),
-                    timeout,
-                },
-            });
-            let is_known = self
-                .silent_ports
-                .as_ref()
-                .zip(self.silence_of(&result))
-                .is_some_and(|(ports, silence)| ports.has(endpoint, silence));
-            if is_known || limit >= timeout {
-                return result;
+                });
             }
             limit = timeout;
         }

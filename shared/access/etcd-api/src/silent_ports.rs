@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Keeps dialling the ports that have timed out, so that a repair waits for each of them only once.
+//! Keeps dialling the ports that drop packets, so that a repair waits for each of them only once.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,22 +10,8 @@ use tokio::task::AbortHandle;
 
 use crate::Endpoint;
 
-/// Every dial of a frozen process stays in its queue, so they must not go on while a prompt is unanswered.
+/// The dials must not go on for as long as a prompt is unanswered.
 const MAX_DIALS: usize = 12;
-
-/// How a dial timed out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Silence {
-    pub stage: Stage,
-    /// The configured timeout. A dial with another one may get an answer.
-    pub dial_timeout: Duration,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stage {
-    Connection,
-    Handshake,
-}
 
 /// The ports at which one dial after another has timed out, and a further one is still waiting. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -33,7 +19,8 @@ pub struct SilentPorts(Arc<Mutex<BTreeMap<String, Watch>>>);
 
 #[derive(Debug)]
 struct Watch {
-    silence: Silence,
+    /// The configured timeout. A dial with another one may get an answer.
+    timeout: Duration,
     dials: AbortHandle,
 }
 
@@ -53,34 +40,34 @@ impl SilentPorts {
         self.watches().remove(&endpoint.authority());
     }
 
-    pub(crate) fn has(&self, endpoint: &Endpoint, silence: Silence) -> bool {
+    pub(crate) fn has(&self, endpoint: &Endpoint, timeout: Duration) -> bool {
         self.watches()
             .get(&endpoint.authority())
-            .is_some_and(|watch| watch.silence == silence && !watch.dials.is_finished())
+            .is_some_and(|watch| watch.timeout == timeout && !watch.dials.is_finished())
     }
 
-    /// Repeats `dial` in the background for as long as it ends in the same `silence`.
+    /// Repeats a dial in the background for as long as it `times_out`.
     pub(crate) fn watch<F>(
         &self,
         endpoint: &Endpoint,
-        silence: Silence,
-        dial: impl Fn() -> F + Send + 'static,
+        timeout: Duration,
+        times_out: impl Fn() -> F + Send + 'static,
     ) where
-        F: Future<Output = Option<Silence>> + Send,
+        F: Future<Output = bool> + Send,
     {
-        if self.has(endpoint, silence) {
+        if self.has(endpoint, timeout) {
             return;
         }
         let dials = tokio::spawn(async move {
             for _ in 0..MAX_DIALS {
-                if dial().await != Some(silence) {
+                if !times_out().await {
                     break;
                 }
             }
         })
         .abort_handle();
         self.watches()
-            .insert(endpoint.authority(), Watch { silence, dials });
+            .insert(endpoint.authority(), Watch { timeout, dials });
     }
 
     fn watches(&self) -> MutexGuard<'_, BTreeMap<String, Watch>> {

@@ -449,6 +449,11 @@ impl Collector {
                     }
                 }
                 self.processes.push(process);
+                if self.should_probe_processes {
+                    self.prober
+                        .dialer
+                        .set_frozen(super::no_quorum::frozen_endpoints(&self.processes));
+                }
             }
             SourceResult::Missing { source_url, error } => {
                 let note = message_with_source(&source_url, &error);
