@@ -5,7 +5,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use base::retry::{RETRY_PAUSE, Retry};
@@ -27,6 +27,9 @@ const WRONG_CLUSTER_SECONDS: u32 = 10;
 /// Allows for an overloaded machine, on which a handshake takes seconds instead of milliseconds.
 const SLOW_DIAL_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A change follows the read of the lock at once.
+const JUST_USED: Duration = Duration::from_millis(50);
+
 /// The cluster that the access flags, such as `--ssh`, select. *Discovery* finds its members and how to reach
 /// them. The result is cached, so that a run can probe the members repeatedly.
 pub struct Cluster {
@@ -34,7 +37,7 @@ pub struct Cluster {
     settings: Settings,
     discovery: RefCell<Option<Discovery>>,
     avoids_helper_pod: bool,
-    readers: RefCell<std::collections::BTreeMap<String, EtcdClient>>,
+    readers: RefCell<std::collections::BTreeMap<String, (EtcdClient, Instant)>>,
 }
 
 /// What the first observation found, so that later ones need no discovery.
@@ -286,6 +289,15 @@ impl Cluster {
         Ok(client)
     }
 
+    /// Like [`client`](Self::client), but reuses a connection on which a read has just succeeded.
+    pub(crate) async fn recent_client(&self, endpoint: &str) -> Result<EtcdClient, EtcdError> {
+        let kept = self.readers.borrow().get(endpoint).cloned();
+        match kept {
+            Some((client, used_at)) if used_at.elapsed() < JUST_USED => Ok(client),
+            _ => self.client(endpoint).await,
+        }
+    }
+
     /// Runs requests that change nothing, on the connection of the previous ones if that still works.
     pub async fn read<T>(
         &self,
@@ -296,14 +308,14 @@ impl Cluster {
         loop {
             let is_new = kept.is_none();
             let client = match kept.take() {
-                Some(client) => client,
+                Some((client, _)) => client,
                 None => self.client(endpoint).await?,
             };
             match requests(&client).await {
                 Ok(value) => {
                     self.readers
                         .borrow_mut()
-                        .insert(endpoint.to_owned(), client);
+                        .insert(endpoint.to_owned(), (client, Instant::now()));
                     return Ok(value);
                 }
                 Err(error) if is_new || matches!(error, EtcdError::NoAnswer { .. }) => {

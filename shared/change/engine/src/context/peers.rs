@@ -76,7 +76,10 @@ impl Context {
 
     /// A client of a survivor. Each [`pause`](Self::pause) selects the next survivor.
     pub async fn survivor_client(&self) -> Result<EtcdClient, ShownError> {
-        Ok(self.cluster.client(self.survivor_endpoint()?).await?)
+        Ok(self
+            .cluster
+            .recent_client(self.survivor_endpoint()?)
+            .await?)
     }
 
     pub fn survivor_endpoint(&self) -> Result<&str, ShownError> {

@@ -68,7 +68,16 @@ impl DataComparison {
 impl Subject<'_> {
     /// Keeps the `earlier` result if neither side has changed in a way that could affect it.
     pub async fn compare(&self, earlier: Option<DataComparison>) -> DataComparison {
-        let (files, mut outline) = match self.read(earlier.as_ref()).await {
+        // Opening a node can take a second, so the first voter's is opened while the member's files are read.
+        let open_first = async {
+            self.files_of(
+                self.voters().first().filter(|_| earlier.is_none())?,
+                /* may_use_pod */ false,
+            )
+            .await
+        };
+        let (read, first_voter) = tokio::join!(self.read(earlier.as_ref()), Box::pin(open_first));
+        let (files, mut outline) = match read {
             Ok(read) => read,
             Err(error) => {
                 return earlier
@@ -96,7 +105,7 @@ impl Subject<'_> {
         {
             return earlier;
         }
-        let (mut judgement, basis) = self.judge(&files, &mut outline).await;
+        let (mut judgement, basis) = self.judge(&files, &mut outline, first_voter).await;
         let is_served = self.member().and_then(MemberView::revision)
             >= Some(outline.facts.revision)
             && outline.facts.last_write_index == 0;
@@ -178,7 +187,12 @@ impl Subject<'_> {
         )
     }
 
-    async fn judge(&self, files: &StoredData, outline: &mut Outline) -> (Judgement, Basis) {
+    async fn judge(
+        &self,
+        files: &StoredData,
+        outline: &mut Outline,
+        mut first_voter: Option<StoredData>,
+    ) -> (Judgement, Basis) {
         let follows = self.member().is_some_and(|member| member.answers_as_listed);
         let mut circumstances = Circumstances {
             sign: self.sign(Some(&outline.facts)),
@@ -191,7 +205,11 @@ impl Subject<'_> {
                 || self.context.run().operation == engine::Kind::Restart);
         let mut result = None;
         for voter in self.voters() {
-            if let Some(kept) = self.files_of(voter, may_use_pod).await
+            let kept = match first_voter.take() {
+                None => self.files_of(voter, may_use_pod).await,
+                opened => opened,
+            };
+            if let Some(kept) = kept
                 && let Ok(judgement) = files.judge(outline, &kept, circumstances).await
             {
                 // Another voter's log may reach further back, or be the only one to record a forced start.

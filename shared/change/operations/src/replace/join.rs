@@ -151,7 +151,12 @@ impl Step<Replacement> for Recreate {
         }
         context.check_before_change().await?;
         node.start(definition).await?;
-        replacement.observe_uncached(/* with_hashes */ false).await
+        node.clear_cache();
+        // The next step begins with an observation, unless it seems to be done already.
+        match Wait.is_done(replacement) {
+            true => replacement.observe(/* with_hashes */ false).await,
+            false => Ok(()),
+        }
     }
 }
 

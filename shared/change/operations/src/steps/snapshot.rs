@@ -28,6 +28,8 @@ use super::node_snapshot::{NodeEtcdctl, size_to_compress};
 const PART_DEADLINE: Duration = Duration::from_secs(120);
 /// etcd sends parts of 32 KiB, so at most 8 MiB wait for the disk.
 const QUEUED_PARTS: usize = 256;
+/// About 32 MiB.
+const PARTS_PER_SYNC: usize = 1024;
 const MB: u64 = 1_000_000;
 /// The space that must remain free after the snapshot is written.
 const SPARE_BYTES: u64 = 16 * MB;
@@ -263,19 +265,12 @@ async fn receive(
         .create(true)
         .truncate(true)
         .open(to);
-    let mut file = file.map_err(|error| unwritable_refusal(to, &error))?;
+    let file = file.map_err(|error| unwritable_refusal(to, &error))?;
     let progress = context.progress("saving the snapshot", Some(0));
     // Hash and write on another thread. Hashing takes as long as receiving, and a sync that blocked
     // this task could outlast the lease of the operation's lock in etcd.
-    let (parts, mut received) = mpsc::channel::<Vec<u8>>(QUEUED_PARTS);
-    let writer = tokio::task::spawn_blocking(move || {
-        let mut verifier = SnapshotVerifier::default();
-        while let Some(bytes) = received.blocking_recv() {
-            verifier.push(&bytes);
-            file.write_all(&bytes)?;
-        }
-        file.sync_all().map(|()| verifier)
-    });
+    let (parts, received) = mpsc::channel(QUEUED_PARTS);
+    let writer = tokio::task::spawn_blocking(move || write_parts(&file, received));
     let transfer = async move {
         while let Some((bytes, remaining)) = next().await? {
             context.check_stop()?;
@@ -298,6 +293,33 @@ async fn receive(
     verifier
         .finish()
         .map_err(|error| Failure::failed(error.to_string()))
+}
+
+/// Hashes and writes the parts. Another thread syncs them meanwhile, so that little is left for the last sync.
+fn write_parts(
+    mut file: &fs::File,
+    mut parts: mpsc::Receiver<Vec<u8>>,
+) -> io::Result<SnapshotVerifier> {
+    std::thread::scope(|scope| {
+        let (request, requests) = std::sync::mpsc::sync_channel(0);
+        let syncs = std::thread::Builder::new().spawn_scoped(scope, move || {
+            requests.iter().try_for_each(|()| file.sync_data())
+        })?;
+        let mut verifier = SnapshotVerifier::default();
+        for (count, bytes) in (1usize..).zip(std::iter::from_fn(|| parts.blocking_recv())) {
+            verifier.push(&bytes);
+            file.write_all(&bytes)?;
+            if count.is_multiple_of(PARTS_PER_SYNC) {
+                let _ = request.try_send(());
+            }
+        }
+        drop(request);
+        // The kernel reports a failed write to only one sync.
+        syncs
+            .join()
+            .map_err(|_| io::Error::other("the sync was aborted"))??;
+        file.sync_all().map(|()| verifier)
+    })
 }
 
 /// Refuses if the snapshot does not fit. Unknown free space is accepted, because a failed write also stops
