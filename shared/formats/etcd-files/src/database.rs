@@ -18,6 +18,8 @@ use super::state::walk_state;
 pub struct CheckOptions {
     pub hash: HashOptions,
     pub threads: usize,
+    /// Whether to find out what a damaged file has lost, which takes two more passes over it.
+    pub measures_loss: bool,
 }
 
 impl CheckOptions {
@@ -35,6 +37,7 @@ impl Default for CheckOptions {
         Self {
             hash: HashOptions::default(),
             threads: 2,
+            measures_loss: true,
         }
     }
 }
@@ -77,7 +80,7 @@ pub fn check_source(
         let mut walk = walk_state(source, newest, options.hash, options.threads, progress);
         let is_damaged = walk.faults.is_damaged();
         faults.merge(std::mem::take(&mut walk.faults));
-        if is_damaged {
+        if is_damaged && options.measures_loss {
             begin_phase(CheckPhase::FindLostCopies);
             report.lost = Some(find_lost_data(&walk, options.threads));
             report.older_state = valid_metas.get(1).map(|older| {
@@ -93,7 +96,7 @@ pub fn check_source(
                     consistent_index: older_walk.state.identity.consistent_index,
                 }
             });
-        } else if let Some(fault) = check_revisions(&walk) {
+        } else if !is_damaged && let Some(fault) = check_revisions(&walk) {
             // The tree is well formed, but it lacks revisions.
             faults.push(fault);
         }

@@ -65,7 +65,9 @@ pub(crate) fn inspect_member(snap_dir: &Path, wal_dir: &Path) -> Result<FilesRep
         single_file: None,
     };
     let mut report = empty_report(snap_dir, files.kind);
-    check_all_files(&files, &InspectOptions::default(), &|_| {}, &mut report)?;
+    let mut options = InspectOptions::default();
+    options.check.measures_loss = false;
+    check_all_files(&files, &options, &|_| {}, &mut report)?;
     if let Some(database) = &mut report.database {
         database.changed_while_read = false;
         database.update_verdict();
