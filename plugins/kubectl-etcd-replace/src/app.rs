@@ -12,8 +12,9 @@ use crate::{completion, exit};
 
 /// Repair an etcd cluster, with safety checks before each change
 ///
-/// Each command that changes the cluster shows a plan and asks for confirmation. It saves a verified
-/// snapshot first unless the plan says otherwise, keeps the old data, and can be resumed at any step.
+/// Each command that changes the cluster shows a plan and asks for confirmation. It keeps the old data
+/// unless the plan says otherwise, and can be resumed. `node` and `remove` save a verified snapshot before
+/// they remove a member.
 #[derive(Parser)]
 #[command(
     name = "kubectl-etcd_replace",
@@ -67,7 +68,7 @@ Examples:
   kubectl etcd-replace rehearse --pull
 
 Exit codes:
-  0 done and verified, 1 failed (resumable), 2 usage, 3 refused, 4 planned only, 5 stopped by Ctrl-C";
+  0 done and verified, 1 failed (usually resumable), 2 usage, 3 refused, 4 planned only, 5 stopped by Ctrl-C";
 
 /// Returns the definition of the command line, under the name that kubectl uses for the plugin.
 pub fn command() -> Command {

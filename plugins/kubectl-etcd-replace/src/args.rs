@@ -67,7 +67,7 @@ pub struct ReplaceArgs {
 /// The flags that decide how far a command goes.
 #[derive(Args, Clone, Debug)]
 pub struct ModeArgs {
-    /// Show the plan and change nothing
+    /// Show the plan without running it
     #[arg(long)]
     pub dry_run: bool,
     /// Do not ask for confirmation

@@ -24,7 +24,7 @@ Examples:
 pub struct NodeArgs {
     /// The node name, or the member's name, id or address
     pub name: String,
-    /// Show the plan and change nothing
+    /// Show the plan without running it
     #[arg(long)]
     pub dry_run: bool,
     /// Do not ask for confirmation

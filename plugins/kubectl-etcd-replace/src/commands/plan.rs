@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-//! `plan`: shows the plan of a replacement without changing anything.
+//! `plan`: shows the plan of a replacement without changing etcd.
 
 use base::error::ShownError;
 use clap::Args;
@@ -11,7 +11,7 @@ use crate::show::Format;
 
 const EXAMPLES: &str = "\
 Examples:
-  # Show each step and its equivalent manual commands, without changing anything
+  # Show each step and its equivalent manual commands, without changing etcd
   kubectl etcd-replace plan node-1 --ssh 'ubuntu@{address}'
   # Print the plan as JSON
   kubectl etcd-replace plan node-1 --context prod -o json";

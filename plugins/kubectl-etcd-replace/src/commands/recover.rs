@@ -16,7 +16,7 @@ use crate::args::{ModeArgs, RunArgs};
 
 const EXAMPLES: &str = "\
 Examples:
-  # Read every member's files and show the plan, without changing anything
+  # Read every member's files and show the plan, without changing etcd
   kubectl etcd-replace recover --dry-run --ssh ubuntu@10.0.0.1
   # Recover after two of three machines were destroyed
   kubectl etcd-replace recover --ssh ubuntu@cp1 --destroyed cp2 --destroyed cp3
@@ -69,7 +69,7 @@ pub struct RecoverArgs {
     /// Continue although a member has newer data than the source, or a salvage is incomplete
     #[arg(long)]
     pub accept_data_loss: bool,
-    /// Replace the data of a cluster that still works with --snapshot or --source, and accept the loss that the plan shows
+    /// Replace the data of a cluster that still works with --snapshot or --source, and accept the loss of what the plan shows and of any later writes
     #[arg(long, requires = "data")]
     pub overwrite: bool,
     /// A Linux etcdutl binary on this machine, for nodes that have no restore tool
