@@ -50,8 +50,13 @@ pub fn read_and_check_file(path: &Path, name: &str) -> Result<Report, ShownError
     let find_damage = || {
         let database = find_files(path, None).ok()?.database?;
         let file = FileSource::open(&database).ok()?;
-        let report =
-            etcd_files::check_file(&database, etcd_files::CheckOptions::default(), &|_| {}).ok()?;
+        // The checksum takes longest, and more threads would compete with it.
+        let options = etcd_files::CheckOptions {
+            threads: 1,
+            measures_loss: false,
+            ..Default::default()
+        };
+        let report = etcd_files::check_file(&database, options, &|_| {}).ok()?;
         // A database that etcd is writing to can look damaged.
         Some(etcd_files::DatabaseSummary::from(&report)).filter(|it| {
             (!it.is_sound || !it.fault_kinds.is_empty()) && file.has_changed().is_ok_and(|it| !it)
