@@ -66,19 +66,19 @@ fn cargo_about(root: &Path) -> Result<PathBuf, ShownError> {
     let directory = root.join("target").join(CARGO_ABOUT);
     let program = directory.join(format!("bin/cargo-about{}", std::env::consts::EXE_SUFFIX));
     if !program.is_file() {
-        // Optimisation would take longer than it saves.
+        // Full optimisation would take longer than it saves.
         stdout(
             cargo()
                 .args([
                     "install",
                     CARGO_ABOUT,
                     "--locked",
-                    "--debug",
                     "--features=cli",
                     "--root",
                 ])
                 .arg(directory)
-                .env("CARGO_PROFILE_DEV_DEBUG", "false"),
+                .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "1")
+                .env("CARGO_PROFILE_RELEASE_LTO", "off"),
         )?;
     }
     Ok(program)
