@@ -121,7 +121,11 @@ fn text_that_is_no_inspect_output() {
         "Config.Env must be a list",
     );
     let odd = r#"[{"Id":"a","Name":7,"Config":{},"HostConfig":{"Mounts":[{"BindOptions":3}]},"NetworkSettings":{"Networks":[]}}]"#;
-    let out = tool_with_input(&["-"], odd);
+    refused(&tool_with_input(&["-"], odd), 1, "has no image");
+    let out = tool_with_input(
+        &["-"],
+        &odd.replace(r#""Config":{}"#, r#""Config":{"Image":"i"}"#),
+    );
     out.assert_exit(0, &[]);
     assert!(out.stdout.starts_with("docker run"), "{}", out.stdout);
 }
