@@ -52,6 +52,9 @@ fn one_command_installs_and_reinstalls_through_krew() {
     let krew = std::env::var_os("KREW").unwrap_or_else(|| STAND_IN.into());
     symlink(krew, stranger.file("tools/kubectl-krew")).expect("a link");
     install().good();
+    install().assert_exit(1, &["kubectl krew update"]);
+    // An empty index takes the place of the download.
+    stranger.run("git", &["init", ".krew/index/default"]).good();
     lab::assert_contains(
         &install().good().stderr,
         "replacing the installed etcd-health",
