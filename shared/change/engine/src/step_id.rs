@@ -36,7 +36,7 @@ steps! {
     Analyze "analyze": "waiting for the analysis of the data";
     Save "save": "waiting for the node to save the configuration";
     Stop "stop": "waiting for etcd to exit";
-    Remove "remove": "waiting for every remaining member to confirm the removal";
+    Remove "remove": "checking the members before and after the removal";
     SetAside "set aside": "waiting for the node to rename the data";
     Add "add": "waiting for etcd to accept the new member";
     Recreate "re-create": "waiting for the node to start etcd";

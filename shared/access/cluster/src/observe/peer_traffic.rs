@@ -16,11 +16,17 @@ use super::http_listener::{HttpListeners, is_sample_of_member};
 /// A member that has no contact with the leader starts an election within 2 s by default, so one
 /// that runs sends something within this time.
 const TRAFFIC_WINDOW: Duration = Duration::from_secs(3);
+/// A message that may be older than this does not show that the member still runs.
+const MAX_SAMPLE_AGE: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Sets `is_heard_by_peers` of each member that does not answer although a peer reports a connection.
 pub(super) async fn measure(listeners: &HttpListeners<'_>, members: &mut [MemberObservation]) {
     let results = join_all(members.iter().map(|m| is_heard(listeners, members, m))).await;
+    // The samples are only of further use while a silence lasts.
+    if results.contains(&Some(true)) || !results.contains(&Some(false)) {
+        listeners.nodes.early_samples().clear();
+    }
     for (member, result) in members.iter_mut().zip(results) {
         member.is_heard_by_peers = result;
     }
@@ -50,7 +56,7 @@ async fn is_heard(
     let mut bytes_before = Vec::new();
     let mut sampled_at = Timestamp::MIN;
     for peer in &peers {
-        let baseline = earliest_sample(listeners, peer, id)?;
+        let baseline = earliest_sample(listeners, peer)?;
         bytes_before.push(received_bytes(&baseline, id));
         sampled_at = sampled_at.max(baseline.taken_at?);
     }
@@ -74,18 +80,18 @@ async fn is_heard(
     }
 }
 
-/// Returns the peer's oldest metrics since which it has received nothing from the `silent` member. They can be from
-/// the ssh logins or an earlier observation, so that a command waits for the window only once.
+/// Returns the peer's metrics from the ssh logins or an earlier observation, so that a command waits for the window
+/// only once, and also notices messages between its observations. Without those, it keeps the ones from this probe.
 fn earliest_sample(
     listeners: &HttpListeners<'_>,
     peer: &MemberObservation,
-    silent: MemberId,
 ) -> Option<MetricSample> {
     let (id, now) = (peer.id()?, &peer.metrics.value()?.now);
     let mut early = listeners.nodes.early_samples();
     early.retain(|sample| {
-        !is_sample_of_member(sample, id)
-            || received_bytes(sample, silent) == received_bytes(now, silent)
+        sample
+            .taken_at
+            .is_some_and(|at| Timestamp::now().duration_since(at).unsigned_abs() < MAX_SAMPLE_AGE)
     });
     if let Some(sample) = early.iter().find(|sample| is_sample_of_member(sample, id)) {
         return Some(sample.clone());
