@@ -54,7 +54,7 @@ fn run_printed(operator: &Operator, command: &str) {
 fn follow_plan(operator: &Operator, report: &Value) {
     println!("{:?}\n{:#}", ids(report), report["plan"]);
     for step in report["plan"]["steps"].as_array().unwrap() {
-        for command in step["commands"].as_array().unwrap() {
+        for command in lab::items_if_any(&step["commands"]) {
             run_printed(operator, command.as_str().unwrap());
         }
     }
