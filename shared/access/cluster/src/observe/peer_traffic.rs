@@ -104,3 +104,93 @@ fn received_bytes(peer: &MetricSample, from: MemberId) -> f64 {
     let series = format!("etcd_network_peer_received_bytes_total{{From=\"{from}\"}}");
     peer.values.get(&series).copied().unwrap_or(0.0)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::{Arc, Mutex};
+
+    use diagnosis::testing::{LEADER, answered, cluster, id, lose_node};
+    use etcd_api::{Dialer, Endpoint, EtcdError, Stream, StreamFactory};
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+    use super::*;
+    use crate::access::DiscoveredNodes;
+    use crate::observe::Prober;
+
+    /// A stand-in for the leader's `/metrics`.
+    #[derive(Default)]
+    struct MetricsPage(Mutex<String>);
+
+    #[async_trait::async_trait]
+    impl StreamFactory for MetricsPage {
+        async fn open(&self, _: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
+            let body = self.0.lock().unwrap().clone();
+            let (client, mut server) = tokio::io::duplex(4096);
+            tokio::spawn(async move {
+                server.read_u8().await.unwrap();
+                let reply = format!(
+                    "HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}",
+                    body.len()
+                );
+                server.write_all(reply.as_bytes()).await.unwrap();
+            });
+            Ok(Box::new(client))
+        }
+    }
+
+    /// Observes a silent member once for each count of the bytes that the leader has received from it.
+    async fn heard_in_observations(byte_counts: &[u64]) -> Vec<Option<bool>> {
+        let material = net::TlsMaterial {
+            insecure: true,
+            ..Default::default()
+        };
+        let (page, timeout) = (Arc::new(MetricsPage::default()), Duration::from_secs(30));
+        let listeners = HttpListeners {
+            prober: &Prober {
+                dialer: Dialer::new(Arc::new(net::client_config(&material).unwrap()), timeout)
+                    .with_tunnel(page.clone()),
+                etcdctl: None,
+                reaches_peers: false,
+                verifier: net::server_verifier(&material).unwrap(),
+                skips_verification: true,
+                call_timeout: timeout,
+                login: None,
+            },
+            nodes: &DiscoveredNodes::default(),
+            via: model::Via::Endpoints,
+            distribution: None,
+        };
+        let (mut members, silent) = (cluster(2).members, id(2));
+        lose_node(&mut members[1]);
+        members[0].endpoint = Some("http://leader:2379".to_owned());
+        let mut results = Vec::new();
+        for bytes in byte_counts {
+            let body = format!(
+                "etcd_server_id{{server_id=\"{LEADER}\"}} 1\n\
+                 etcd_network_active_peers{{Local=\"{LEADER}\",Remote=\"{silent}\"}} 1\n\
+                 etcd_network_peer_received_bytes_total{{From=\"{silent}\"}} {bytes}\n"
+            );
+            members[0].metrics = answered(model::Metrics {
+                url: "http://leader:2379/metrics".to_owned(),
+                now: MetricSample {
+                    taken_at: Some(Timestamp::now() - TRAFFIC_WINDOW),
+                    values: etcd_api::parse_metrics(&body),
+                    ..Default::default()
+                },
+                ..Default::default()
+            });
+            *page.0.lock().unwrap() = body;
+            measure(&listeners, &mut members).await;
+            results.push(members[1].is_heard_by_peers);
+        }
+        results
+    }
+
+    #[tokio::test]
+    async fn a_message_between_two_observations_counts_once() {
+        assert_eq!(
+            heard_in_observations(&[100, 100, 160, 160]).await,
+            [false, false, true, false].map(Some)
+        );
+    }
+}
