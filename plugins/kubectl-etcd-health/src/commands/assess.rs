@@ -42,9 +42,9 @@ pub async fn assess_cluster(
         without_hash: !is_thorough,
         sample: args.sample,
         samples: SampleCache::in_home(),
-        only_known: false,
         // This lets signs of slowness start a measurement, which an upgrade check does not need.
         investigate: args.upgrade_to.is_none().then(|| Arc::clone(&measuring)),
+        ..ObserveOptions::default()
     };
     let mut observing = std::pin::pin!(observe(access, &options));
     let mut observation = loop {

@@ -54,6 +54,7 @@ struct Discovery {
     login: Option<cluster::access::Login>,
     /// The endpoints that an observation asks first.
     seeds: Vec<Endpoint>,
+    members: Vec<model::ListedMember>,
     processes: Vec<ProcessObservation>,
     cache_keys: CacheKeys,
     kubernetes: Option<model::KubernetesObservation>,
@@ -208,6 +209,7 @@ impl Cluster {
             etcdctl: access.etcdctl.clone(),
             login: access.login.clone(),
             seeds: access.seeds.clone(),
+            members: Vec::new(),
             processes: Vec::new(),
             cache_keys: access.cache_keys.clone(),
             kubernetes: None,
@@ -226,6 +228,7 @@ impl Cluster {
             {
                 discovery.seeds.push(endpoint);
             }
+            discovery.members.extend(member.listed.clone());
             discovery.processes.extend(member.process.clone());
         }
         let foreign_urls = endpoints::of_other_clusters(&observation);
@@ -376,6 +379,7 @@ async fn observe_known_members(
     let options = ObserveOptions {
         without_hash: !with_hashes,
         only_known: true,
+        earlier_members: discovery.members,
         ..ObserveOptions::default()
     };
     let mut observation = Box::pin(observe(access, &options)).await?;

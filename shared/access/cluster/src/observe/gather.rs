@@ -47,6 +47,8 @@ pub struct ObserveOptions {
     pub samples: Option<SampleCache>,
     /// Whether to probe only the known members and those they list, ignoring the processes' flags.
     pub only_known: bool,
+    /// The members of an earlier observation. Their peer ports are probed without waiting for a member list.
+    pub earlier_members: Vec<ListedMember>,
 }
 
 enum TaskResult {
@@ -60,6 +62,9 @@ enum TaskResult {
 pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observation, ShownError> {
     let settings = Arc::clone(&access.settings);
     let mut collector = Collector::new(&access, options)?;
+    for member in &options.earlier_members {
+        collector.probe_peer_ports(member);
+    }
     let mut expected = access.expected.clone();
     let mut report = access.report.clone();
     // The endpoints that the user named select the target cluster.
@@ -331,6 +336,10 @@ impl Collector {
         if !is_probed && let Some(first) = endpoints.into_iter().next() {
             self.probe(first);
         }
+        self.probe_peer_ports(member);
+    }
+
+    fn probe_peer_ports(&mut self, member: &ListedMember) {
         for peer in peer_endpoints(member) {
             let key = format!("peer {}", peer.authority());
             if self.prober.reaches_peers && peer.tls && self.probed_addresses.insert(key) {
