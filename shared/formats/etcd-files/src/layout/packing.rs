@@ -39,7 +39,24 @@ pub fn misplaced_element(page: &[u8], count: u16) -> Option<u16> {
 }
 
 pub fn is_all_zeros(bytes: &[u8]) -> bool {
-    // The compiler vectorizes the inner loop because it has no early exit.
-    let mut chunks = bytes.chunks(256);
-    chunks.all(|chunk| chunk.iter().fold(0, |all, byte| all | byte) == 0)
+    // A release is linked for size, so the compiler does not vectorize a loop over bytes.
+    let (words, rest) = bytes.as_chunks();
+    words.iter().all(|word| u128::from_ne_bytes(*word) == 0) && rest.iter().all(|byte| *byte == 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_all_zeros;
+
+    #[test]
+    fn one_set_bit_is_found_at_any_position() {
+        for length in 0..50 {
+            assert!(is_all_zeros(&vec![0; length]));
+            for at in 0..length {
+                let mut bytes = vec![0; length];
+                bytes[at] = 1 << (at % 8);
+                assert!(!is_all_zeros(&bytes), "byte {at} of {length}");
+            }
+        }
+    }
 }
