@@ -104,6 +104,7 @@ impl ClusterView<'_> {
         ordered.sort_by_key(|history| {
             let lacking = histories
                 .iter()
+                .filter(|other| !other.has_member(history.most_advanced()))
                 .filter(|other| !history.has_all_writes_of(other));
             (
                 Some(history.names()) != complete,

@@ -183,3 +183,17 @@ fn slow_requests_before_a_kill_do_not_hide_the_start_command() {
     let remedy = findings(observation).remove(0).remedy;
     assert_contains(&remedy.commands.concat(), " restart etcd-n2");
 }
+
+#[test]
+fn the_choice_that_gives_up_the_most_histories_comes_last() {
+    let mut observation = with_revisions([1000, 1002, 1001]);
+    let newest = &mut member_mut(&mut observation, 2).history_hashes;
+    // No other member has reached the highest revision, so a check does not request its hash.
+    newest.retain(|hash| hash.revision != 1002);
+    newest[1].hash += 1;
+    let offered = choices(&findings(observation)[0].remedy);
+    assert_eq!(
+        Vec::from_iter(offered.iter().filter_map(|it| it.split(':').next())),
+        [2, 3, 1].map(|index| format!("recover --source etcd-n{index}"))
+    );
+}
