@@ -351,7 +351,7 @@ fn candidate(member: &MemberFacts<'_>, lineage: Lineage, membership: &Membership
     };
     candidate.add_log_of(member);
     if membership.has_copy_of_peer(member) {
-        candidate.distrust("its directory is a copy of another member's");
+        candidate.distrust("its files have another member's id, as after a copy or a restore");
     }
     let mut corrupt = membership.database.iter().flat_map(|db| &db.corrupt);
     if corrupt.any(|id| Some(*id) == candidate.id) {

@@ -167,8 +167,8 @@ pub(crate) const UNLISTED_ADDRESS: Rule = Rule {
               cluster that answers was started with empty data directories. `kubectl etcd-health db \
               DIRECTORY` shows the revision and keys in a data directory.",
     need: Need::Attention,
-    remedy: "Check that the cluster that answers has your data, and until then do not replace it or \
-             join it to this cluster. If the address is outdated, remove it from your flags or \
+    remedy: "Keep its data, and do not replace or rejoin it, until you have checked that the cluster \
+             that answers has your data. If the address is outdated, remove it from your flags or \
              settings.",
     reference: "docs/guides/access.md",
 };
