@@ -17,7 +17,7 @@ fn command<'a>(text: &'a str, verb: &str) -> &'a str {
 fn displaced_data_is_not_started_and_a_run_without_a_quorum_is_abandoned() {
     let lab = ServiceLab::up("interrupted", &[Style::Etcdadm; 3]).unwrap();
     let access = format!("--ssh ubuntu@{}", lab.node(2).address);
-    let user = User::new(access, &lab.directory().join("bin"));
+    let user = User::new(access.clone(), &lab.directory().join("bin"));
     let kill_replacement_at = |step| kill_at(&user, "node n1 --yes", step);
     let shell = |node, script| lab.shell(node, script).unwrap();
 
@@ -33,6 +33,9 @@ fn displaced_data_is_not_started_and_a_run_without_a_quorum_is_abandoned() {
     kill_replacement_at("recreate");
     shell(1, "systemctl stop etcd && rm -r /var/lib/etcd/member");
     let recover = format!("recover --dry-run --ssh ubuntu@{}", lab.node(0).address);
+    // A recovery takes over a replacement only if it has that run's journal, which another user lacks.
+    user.expect_replace(&recover, 4, &["the log of n3"]);
+    let user = User::new(access, &lab.directory().join("bin"));
     let refusal = user.expect_replace(&recover, 3, &["(another-replace)"]);
     let commands = lab::printed_commands(&refusal);
     let [abandon, dry_run] = Vec::from_iter(commands).try_into().unwrap();
