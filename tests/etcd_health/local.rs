@@ -72,7 +72,9 @@ fn a_node_whose_etcd_and_engine_are_dead_still_tells_why_and_names_the_others() 
         ]
     );
     let top = &report["findings"][0];
-    assert_eq!(top["id"], "db-multiref", "{:?}", findings(&report));
+    // No replacement can run until the engine is back, so the engine comes first.
+    assert_eq!(top["id"], "runtime-down", "{:?}", findings(&report));
+    assert!(top["echoes"].to_string().contains("db-multiref"), "{top}");
     let evidence = top["evidence"].to_string();
     assert!(evidence.contains("multiple references"), "{evidence}");
     assert!(

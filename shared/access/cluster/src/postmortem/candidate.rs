@@ -3,7 +3,6 @@
 //! Selects the crashed members whose data files are worth checking.
 
 use diagnosis::report::{Assessment, Finding, Subject};
-use etcd_logs::{Severity, catalogue};
 use model::{MemberId, MemberObservation, ProcessObservation, ProcessState};
 
 /// A crashed member whose files may explain a finding.
@@ -38,22 +37,10 @@ fn candidate(member: &MemberObservation, findings: &[Finding]) -> Option<Candida
     };
     let finding_index = findings
         .iter()
-        .position(|finding| finding.subject == subject && reports_damaged_files(finding))?;
+        .position(|finding| finding.subject == subject && finding.reports_damaged_files())?;
     has_crashed.then(|| Candidate {
         finding_index,
         member_id: member.id(),
         process: process.clone(),
     })
-}
-
-/// Whether a finding's log signatures concern the database, the raft snapshots or the WAL.
-fn reports_damaged_files(finding: &Finding) -> bool {
-    let Ok(catalogue) = catalogue() else {
-        return false;
-    };
-    // `symptoms` are the ids of the log signatures and findings that this finding caused.
-    std::iter::once(&finding.id)
-        .chain(&finding.symptoms)
-        .filter_map(|id| catalogue.get(id.as_str()))
-        .any(|signature| signature.is_about_files() && signature.severity >= Severity::Error)
 }

@@ -124,3 +124,13 @@ pub struct Finding {
     /// Among findings of one severity the one with the higher rank is the better explanation.
     pub rank: u8,
 }
+
+impl Finding {
+    /// Whether its log signatures, or those of its symptoms, concern the database, the raft snapshots or the WAL.
+    pub fn reports_damaged_files(&self) -> bool {
+        std::iter::once(&self.id)
+            .chain(&self.symptoms)
+            .filter_map(|id| etcd_logs::catalogue().ok()?.get(id.as_str()))
+            .any(|it| it.is_about_files() && it.severity >= etcd_logs::Severity::Error)
+    }
+}

@@ -180,7 +180,8 @@ fn unhealthy_member_on(view: &ClusterView<'_>, node: &Subject) -> Option<Subject
 fn absorb(cause: &mut Finding, symptom: Finding) {
     cause.severity = cause.severity.max(symptom.severity);
     // etcd's log and the refused connections say nothing about a start that never reached its data.
-    if cause.rank != super::family::start::RANK {
+    // Damage is the exception, because it remains after the start is repaired.
+    if cause.rank != super::family::start::RANK || symptom.reports_damaged_files() {
         cause.evidence.extend(symptom.evidence);
     }
     cause.symptoms.push(symptom.id);

@@ -47,6 +47,7 @@ fn a_broken_link_outranks_the_log_and_blocks_every_operation() {
         let report = assess(observation);
         assert_eq!(report.findings[0].id, id);
         assert_eq!(report.findings[0].evidence[1].text, "image \"right\"");
+        assert_contains(&format!("{:?}", report.findings[0].evidence), "freepages");
         assert_lacks(&format!("{:?}", report.plan), "replace node");
     }
 }
