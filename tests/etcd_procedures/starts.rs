@@ -37,7 +37,7 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
         "rm -r member; cp -a /var/lib/original member; \
          etcd --data-dir . --force-new-cluster --listen-peer-urls http://127.0.0.1:12380 \
          --listen-client-urls {client} --advertise-client-urls {client} >/dev/null 2>&1 & \
-         etcdctl --endpoints {client} --command-timeout 120s get key; kill $!; wait; \
+         etcdctl --endpoints {client} --command-timeout 120s put forced 1; kill $!; wait; \
          cp -a member /var/lib/forced"
     ));
     // The database shows the force after a long run, and the log after an interrupted one.
@@ -56,7 +56,7 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
     in_data("systemctl stop etcd; rm -r member; mv /var/lib/forced member");
     let report = operator.report("process-exited");
     let replace = &format!("{} --even-if-would-fail", commands(&report).next().unwrap());
-    // A forced member may have writes of its own, so the replacement asks which data to keep. It also asks
+    // The forced member has a write of its own, so the replacement asks which data to keep. It also asks
     // while another fault keeps the member restarting.
     in_data("echo ETCD_HEARTBEAT_INTERVAL=x >>/etc/etcd/etcd.env; systemctl start etcd || true");
     let refusal = operator.paste(replace);
