@@ -7,9 +7,8 @@ use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use cli::output::Printer;
-use lab::setup::EtcdBinaries;
 
-use super::filler::fill;
+use super::filler::{DIRECTORY, filled, lab_etcd};
 use super::health::Programs;
 
 const OUR_HASH: &str = "/database/state/snapshot_status_hash";
@@ -32,7 +31,7 @@ pub struct BenchDb {
     )]
     sizes: Vec<u64>,
     /// Where the databases are made and kept for the next run
-    #[arg(long, default_value = "target/bench-db", value_name = "DIR")]
+    #[arg(long, default_value = DIRECTORY, value_name = "DIR")]
     dir: PathBuf,
     /// How often each is measured; the fastest counts
     #[arg(long, default_value_t = 3)]
@@ -49,7 +48,6 @@ impl BenchDb {
     /// Makes the databases with a real etcd, then measures ours and etcdutl in turn.
     pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
         let failed = |text: String| ShownError::failed("the measurement failed").caused_by(text);
-        let fills = lab_etcd("3.5.16")?;
         let etcdutl = lab_etcd("3.5.1")?.etcdutl;
         let etcdutl = etcdutl.ok_or_else(|| failed("there is no etcdutl".to_owned()))?;
         let programs = Programs::built();
@@ -60,13 +58,7 @@ impl BenchDb {
         let mut missed = Vec::new();
         let mut slowest_allowed: Option<f64> = None;
         for size in &self.sizes {
-            let data = self.dir.join(format!("{size}"));
-            let db = data.join("member/snap/db");
-            if !db.is_file() {
-                printer.note(&format!("filling a database of {size} MB"));
-                std::fs::create_dir_all(&self.dir).map_err(|error| failed(error.to_string()))?;
-                fill(&fills, &data, size * 1_000_000).map_err(failed)?;
-            }
+            let db = filled(&self.dir, *size, printer)?.join("member/snap/db");
             let megabytes = std::fs::metadata(&db)
                 .map_err(|error| failed(error.to_string()))?
                 .len() as f64
@@ -121,13 +113,6 @@ impl BenchDb {
         }
         Ok(programs.exit_code(missed.is_empty()))
     }
-}
-
-pub(super) fn lab_etcd(release: &str) -> Result<EtcdBinaries, ShownError> {
-    let unknown = |error: lab::LabError| {
-        ShownError::failed(format!("cannot get etcd {release}")).caused_by(error)
-    };
-    EtcdBinaries::of(&release.parse().map_err(unknown)?).map_err(unknown)
 }
 
 /// Runs a command that prints JSON with a hash at `pointer`.

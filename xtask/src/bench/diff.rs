@@ -10,8 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use cli::output::Printer;
 use lab::Run;
 
-use super::db::lab_etcd;
-use super::filler::{post, with_etcd};
+use super::filler::{lab_etcd, post, with_etcd};
 use super::health::Programs;
 use super::memory::peak_megabytes_with;
 use super::times::{Times, row, seconds};

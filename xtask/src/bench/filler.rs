@@ -2,21 +2,45 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use base::error::ShownError;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use cli::output::Printer;
 use lab::setup::EtcdBinaries;
 
 /// Bytes of values in one transaction.
 const BATCH_BYTES: usize = 4 << 20;
 
-/// Fills the database of a real etcd until it holds `bytes`, as a Kubernetes cluster would:
+/// Where the databases are kept, because filling one takes minutes.
+pub const DIRECTORY: &str = "target/bench-db";
+
+/// Returns a data directory that a real etcd has filled as a Kubernetes cluster would:
 /// objects of 1 to 4 KiB, a tenth of them changed again, compacted once on the way.
-pub fn fill(binaries: &EtcdBinaries, data_dir: &Path, bytes: u64) -> Result<(), String> {
-    with_etcd(binaries, data_dir, |port| write_all(port, bytes))
+pub fn filled(
+    directory: impl AsRef<Path>,
+    megabytes: u64,
+    printer: Printer,
+) -> Result<PathBuf, ShownError> {
+    let failed =
+        |why: String| ShownError::failed("the database could not be filled").caused_by(why);
+    let data_dir = directory.as_ref().join(megabytes.to_string());
+    if !data_dir.exists() {
+        printer.note(&format!("filling a database of {megabytes} MB"));
+        let partial = data_dir.with_extension("part");
+        let _ = std::fs::remove_dir_all(&partial);
+        // Every later release can restore the files of the oldest one.
+        let etcd = lab_etcd("3.4.23")?;
+        with_etcd(&etcd, &partial, |port| {
+            write_all(port, megabytes * 1_000_000)
+        })
+        .map_err(failed)?;
+        std::fs::rename(partial, &data_dir).map_err(|error| failed(error.to_string()))?;
+    }
+    Ok(data_dir)
 }
 
 /// Runs a single member while `work` uses its client port.
@@ -161,4 +185,11 @@ fn free_port() -> Result<u16, String> {
         .local_addr()
         .map(|address| address.port())
         .map_err(|error| error.to_string())
+}
+
+pub(super) fn lab_etcd(release: &str) -> Result<EtcdBinaries, ShownError> {
+    let unknown = |error: lab::LabError| {
+        ShownError::failed(format!("cannot get etcd {release}")).caused_by(error)
+    };
+    EtcdBinaries::of(&release.parse().map_err(unknown)?).map_err(unknown)
 }

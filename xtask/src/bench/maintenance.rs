@@ -40,14 +40,9 @@ impl BenchMaintenance {
     }
 
     fn measure(&self, lab: Lab, plugin: &Path, printer: Printer) -> Result<bool, ShownError> {
-        let (filled, home) = (
-            lab.folder().join("bench-filled"),
-            lab.folder().join("bench-home"),
-        );
-        fresh(&filled)?;
+        let filled = filler::filled(filler::DIRECTORY, self.megabytes, printer)?;
+        let home = lab.folder().join("bench-home");
         fresh(&home)?;
-        filler::fill(lab.binaries(), &filled, self.megabytes * 1_000_000)
-            .map_err(ShownError::failed)?;
         let ours = |words: &[&str]| {
             let mut command = lab::user_command(plugin, &home);
             peak_megabytes(

@@ -12,7 +12,7 @@ use lab::fault::Fault;
 
 use super::health::{Programs, compare, met, with_lab};
 use super::memory::peak_megabytes;
-use super::replace::{fresh, load};
+use super::replace::load;
 use super::{by_hand, filler};
 
 const MAX_RATIO: f64 = 1.5;
@@ -41,10 +41,7 @@ impl BenchRecover {
     }
 
     fn measure(&self, lab: Lab, plugin: &Path, printer: Printer) -> Result<bool, ShownError> {
-        let filled = lab.folder().join("bench-filled");
-        fresh(&filled)?;
-        filler::fill(lab.binaries(), &filled, self.megabytes * 1_000_000)
-            .map_err(ShownError::failed)?;
+        let filled = filler::filled(filler::DIRECTORY, self.megabytes, printer)?;
         let outage = || -> Result<(), ShownError> {
             load(&lab, &filled)?;
             for node in [1, 2] {

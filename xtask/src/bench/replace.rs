@@ -63,10 +63,7 @@ fn measure(
     ));
     let mut is_good = true;
     for megabytes in &bench.megabytes {
-        let filled = lab.folder().join("bench-filled");
-        fresh(&filled)?;
-        filler::fill(lab.binaries(), &filled, megabytes * 1_000_000)
-            .map_err(|why| ShownError::failed("the database could not be filled").caused_by(why))?;
+        let filled = filler::filled(filler::DIRECTORY, *megabytes, printer)?;
         let ours = round(&lab, &filled, || ours(&lab, program))?;
         let by_hand = round(&lab, &filled, || by_hand::replace(&lab))?;
         let ratio = ours.as_secs_f64() / by_hand.as_secs_f64();

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use base::error::ShownError;
 use cli::output::Printer;
 
-use super::db::{anonymous_kib, lab_etcd};
-use super::filler::fill;
+use super::db::anonymous_kib;
+use super::filler::{DIRECTORY, filled, lab_etcd};
 use super::health::Programs;
 
 /// How many times as long as `etcdutl defrag` the rebuilding may take.
@@ -31,7 +31,7 @@ pub struct BenchSalvage {
     )]
     sizes: Vec<u64>,
     /// Where the databases are made and kept for the next run
-    #[arg(long, default_value = "target/bench-db", value_name = "DIR")]
+    #[arg(long, default_value = DIRECTORY, value_name = "DIR")]
     dir: PathBuf,
 }
 
@@ -46,8 +46,7 @@ impl BenchSalvage {
     pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
         let failed =
             |error: io::Error| ShownError::failed("the measurement failed").caused_by(error);
-        let binaries = lab_etcd("3.5.16")?;
-        let etcdutl = binaries.etcdutl.clone();
+        let etcdutl = lab_etcd("3.5.16")?.etcdutl;
         let etcdutl = etcdutl.ok_or_else(|| ShownError::failed("there is no etcdutl"))?;
         let programs = Programs::built();
         let plugin = programs.folder.join("kubectl-etcd_replace");
@@ -56,14 +55,7 @@ impl BenchSalvage {
         printer.data("|---|---|---|---|---|");
         let (mut is_met, mut smallest) = (true, None);
         for size in self.sizes {
-            let sound = self.dir.join(size.to_string());
-            if !database(&sound).is_file() {
-                printer.note(&format!("filling a database of {size} MB"));
-                fs::create_dir_all(&self.dir).map_err(failed)?;
-                fill(&binaries, &sound, size * 1_000_000)
-                    .map_err(io::Error::other)
-                    .map_err(failed)?;
-            }
+            let sound = filled(&self.dir, size, printer)?;
             let size = fs::metadata(database(&sound)).map_err(failed)?.len() as f64 / 1e6;
             let theirs = measure(&sound, |copy| {
                 let mut command = Command::new(&etcdutl);

@@ -15,7 +15,7 @@ use lab::loopback::EtcdProcesses;
 use lab::setup::EtcdRelease;
 use tokio::runtime::Runtime;
 
-use super::db::lab_etcd;
+use super::filler::lab_etcd;
 use super::health::{Programs, met};
 use super::memory::peak_megabytes_with;
 
