@@ -38,7 +38,7 @@ impl Test {
     pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
         match setup::ensure_tools() {
             Ok(()) => {
-                Setup::everything().run(printer)?;
+                self.set_up(printer)?;
                 let mut nextest = tool(setup::cargo_nextest()?);
                 nextest.args(["nextest", "run", "--features=lab"]);
                 let code = self.run_tests(nextest.args(self.all.then_some("--profile=all")));
@@ -58,6 +58,18 @@ impl Test {
                 Ok(code)
             }
         }
+    }
+
+    /// A first set-up mostly waits for downloads, so the tests are compiled meanwhile.
+    fn set_up(&self, printer: Printer) -> Result<ExitCode, ShownError> {
+        std::thread::scope(|scope| {
+            // Arguments may select fewer suites. If the build fails, the runner's own build fails too.
+            if self.args.is_empty() {
+                let build = ["test", "--workspace", "--features=lab", "--no-run"];
+                scope.spawn(move || cargo().args(build).status());
+            }
+            Setup::everything().run(printer)
+        })
     }
 
     fn run_tests(&self, runner: &mut Command) -> Result<ExitCode, ShownError> {

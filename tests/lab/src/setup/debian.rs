@@ -9,6 +9,7 @@ use super::apt_sources::{self, Archive};
 use super::{cache, say};
 use crate::error::{LabError, Result};
 use crate::files;
+use crate::lock::FileLock;
 use crate::run::Run;
 
 /// Names a Debian mirror to use instead of the one that is found.
@@ -33,8 +34,7 @@ pub fn unpacked(suite: &str, packages: &[&str]) -> Result<PathBuf> {
                 "downloading {} from Debian {suite} into the cache",
                 packages.join(", ")
             ));
-            let source = archive()?.source_line("deb", suite);
-            again("the download", || unpack(Some(&source), packages, target))
+            again("the download", || unpack(Some(suite), packages, target))
         },
     )
 }
@@ -47,26 +47,32 @@ pub fn promtool() -> Result<PathBuf> {
     Ok(unpacked("bookworm", &["prometheus"])?.join("usr/bin/promtool"))
 }
 
-/// Downloads from `source`, or from this machine's own sources, with private package lists.
-fn unpack(source: Option<&str>, packages: &[&str], target: &Path) -> Result<()> {
-    let root = tempfile::tempdir().map_err(LabError::file("create", "a temporary directory"))?;
-    for part in ["lists/partial", "cache/archives/partial", "downloads"] {
-        files::create_dir(root.path().join(part))?;
+/// Downloads from a Debian suite, or from this machine's own sources, with private package lists.
+fn unpack(suite: Option<&str>, packages: &[&str], target: &Path) -> Result<()> {
+    // The lists are kept, because they take longer to fetch and read than most packages.
+    let name = format!("apt-{}", suite.unwrap_or("own"));
+    let _lock = FileLock::take(&cache::root().join("locks").join(&name))?;
+    let root = cache::root().join(name);
+    for part in ["lists/partial", "cache/archives/partial"] {
+        files::create_dir(root.join(part))?;
     }
-    let at = root.path().display();
+    let at = root.display();
     let mut options = vec![
         format!("Dir::State::lists={at}/lists"),
         format!("Dir::Cache={at}/cache"),
+        "Dir::Cache::pkgcache=pkgcache.bin".to_owned(),
         "Dir::State::status=/dev/null".to_owned(),
         "APT::Sandbox::User=root".to_owned(),
         "Acquire::Languages=none".to_owned(),
     ];
-    if let Some(source) = source {
-        files::write(root.path().join("sources.list"), source)?;
+    if let Some(suite) = suite {
+        let source = archive()?.source_line("deb", suite);
+        files::write(root.join("sources.list"), source)?;
         options.push(format!("Dir::Etc::sourcelist={at}/sources.list"));
         options.push("Dir::Etc::sourceparts=/nonexistent".to_owned());
     }
-    let downloads = root.path().join("downloads");
+    let downloads =
+        tempfile::tempdir().map_err(LabError::file("create", "a temporary directory"))?;
     let apt_get = || {
         Run::new("apt-get")
             .args(options.iter().flat_map(|option| ["-o", option]))
@@ -76,7 +82,7 @@ fn unpack(source: Option<&str>, packages: &[&str], target: &Path) -> Result<()> 
     apt_get().args(["update", "-qq"]).ok()?;
     apt_get().arg("download").args(packages).ok()?;
     for deb in fs::read_dir(&downloads)
-        .map_err(LabError::file("read", &downloads))?
+        .map_err(LabError::file("read", downloads.path()))?
         .flatten()
     {
         Run::new("dpkg-deb")
