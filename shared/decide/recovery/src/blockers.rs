@@ -273,17 +273,24 @@ impl Evidence {
             requested_source: None,
             ..self.clone()
         };
+        // The data was compared only with the current source. A run with another one compares it again.
+        let is_better = |evidence: &Self, other| {
+            let mut members = evidence.candidates.iter();
+            Some(other) != self.source()
+                && !members.any(|it| evidence.is_ahead_by_position(it, other))
+        };
         let member_to_replay = (0..self.candidates.len()).find(|member| {
-            self.replay_source(*member)
-                .is_some_and(|other| self.members_ahead_of(other).is_empty())
+            let other = self.snapshot.and(self.replay_source(*member));
+            other.is_some_and(|other| is_better(self, other))
         });
         if self.is_split() {
             "the histories differ and cannot be merged. The files of those members are set aside, not deleted".to_owned()
         } else if without_flags
             .source()
-            .is_some_and(|best| without_flags.members_ahead_of(best).is_empty())
+            .is_some_and(|best| is_better(&without_flags, best))
         {
-            "to keep it, omit `--source` and `--snapshot`".to_owned()
+            "to recover from the most advanced member instead, omit `--source` and `--snapshot`"
+                .to_owned()
         } else if let Some(member) = member_to_replay {
             let name = base::shell::quote(&self.candidates[member].name);
             format!("to replay it on top of the snapshot, add `--source {name}`")

@@ -321,7 +321,7 @@ impl Evidence {
 
     /// Where raft indexes prove nothing, this relies on `has_own_writes`: the member may hold writes that the
     /// `--source` (or else the most advanced) member lacks. Those cases come first.
-    fn is_ahead_by_position(&self, member: &Candidate, source: Source) -> bool {
+    pub(super) fn is_ahead_by_position(&self, member: &Candidate, source: Source) -> bool {
         let (base, replay_end) = (self.base(source), self.replay_end(source));
         let is_past_base = member
             .log
@@ -388,7 +388,6 @@ impl Evidence {
     /// Whether `member` may be a voter. Any member may be one unless `is_membership_settled` is set.
     pub(super) fn may_vote(&self, member: &Candidate) -> bool {
         // A replacement removes one member, so each earlier quorum also includes one that remains.
-
         member.role == Role::Voter || !self.is_membership_settled && !member.is_being_replaced
     }
 
