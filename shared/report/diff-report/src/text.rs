@@ -55,7 +55,10 @@ impl Difference {
         let headings = [
             &format!("Lost, because only {name} has them"),
             "Replaced by the kept version",
-            &format!("Kept, although {name} deleted or never had them"),
+            &match self.a.limits.is_empty() {
+                true => format!("Kept, although {name} deleted or never had them"),
+                false => format!("Kept, and not found in {name}"),
+            },
         ];
         lines.extend(self.sections(headings, GROUPS_IN_CHOICE));
         lines.extend(self.remarks());

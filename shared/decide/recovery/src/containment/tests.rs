@@ -239,3 +239,27 @@ fn an_outline_of_a_large_member_is_small() {
     assert_eq!(outline.depth, Depth::Recent);
     assert!(serde_json::to_vec(&outline).unwrap().len() < 300_000);
 }
+
+#[test]
+fn the_database_of_a_failed_join_holds_no_writes() {
+    let history = writes(&mut Rng::with_seed(1), "a", 5);
+    let kept = read(Some(database(&history, 0)), Some(log(&history, 0)));
+    let unused = || Some(writer::database(&[("meta", Vec::new())]));
+    assert_eq!(
+        containment(&read(unused(), None), &kept),
+        Containment::Contained
+    );
+
+    let applied = (b"consistent_index".to_vec(), 5_u64.to_be_bytes().to_vec());
+    let record = (
+        writer::revision(2, 0, false),
+        writer::key_value(b"/key", 2, &[1; 2000]),
+    );
+    for damaged in [
+        read(unused(), Some(log(&history, 2))),
+        read(Some(writer::database(&[("meta", vec![applied])])), None),
+        read(Some(writer::database(&[("kex", vec![record])])), None),
+    ] {
+        assert_eq!(damaged.facts.database, Condition::Damaged);
+    }
+}

@@ -22,6 +22,8 @@ use crate::source::{FileSource, Source};
 const ATTEMPTS: usize = 4;
 /// etcd's own limit for a request in the log is 10 MiB.
 const MAX_RECORD_BYTES: u64 = 64 << 20;
+/// A database that etcd has only opened takes four to six pages.
+const MAX_UNUSED_PAGES: u64 = 8;
 
 /// Which pages of an undamaged database are read.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -131,6 +133,8 @@ fn read_once(file: &dyn Source, pages: Pages) -> (Records, Facts) {
         .last()
         .map_or(first, |last| last.revision.max(first));
     facts.stored_records = sink.records.all.len();
+    facts.is_database_unused &=
+        lost.is_none() && facts.stored_records == 0 && metas.iter().all(Result::is_ok);
     (sink.records, facts)
 }
 
@@ -156,6 +160,8 @@ fn walk(
     }
     let (identity, compaction) = read_identity(|name| Some(&small.get(name)?.0), 0);
     if !walker.faults.is_damaged() && !root.faults.is_damaged() {
+        facts.is_database_unused =
+            meta.high_water <= MAX_UNUSED_PAGES && identity.consistent_index.unwrap_or(0) == 0;
         let revision = small
             .get("auth")
             .and_then(|(auth, _)| auth.get(&b"authRevision"[..])?.first_chunk());

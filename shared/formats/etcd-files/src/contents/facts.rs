@@ -36,6 +36,8 @@ pub struct Facts {
     pub revision: i64,
     pub compact_revision: i64,
     pub stored_records: usize,
+    /// Whether etcd created the database but ended before it could store keys, as it does in a failed join.
+    pub is_database_unused: bool,
     /// A digest of the users, the roles and whether authentication is enabled.
     pub auth: Option<u64>,
     /// Rises with each change of the users or roles.

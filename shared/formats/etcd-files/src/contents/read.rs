@@ -59,6 +59,10 @@ impl Contents {
         let log = read_if_present(wal_dir.as_deref(), |path| Log::read(path, &mut facts))?;
 
         let is_directory = !matches!(location, Location::Path(path) if !path.is_dir());
+        // Beside a log, such a file has taken the place of a database that was lost.
+        if is_directory && facts.is_database_unused && facts.log == Condition::Absent {
+            facts.database = Condition::Absent;
+        }
         let lacks_last_entries = facts.log == Condition::Absent
             || facts.is_database_ahead_of_log()
             || facts.has_unread_end && facts.last_index == facts.applied_index();
