@@ -154,7 +154,7 @@ impl Procedures for Kubeadm {
     }
 
     fn other_users_of_address(&self) -> &'static str {
-        "the API server's load balancer, in DNS and in your kubeconfigs"
+        "the API server's load balancer, DNS and your kubeconfigs"
     }
 }
 

@@ -134,9 +134,9 @@ pub trait Procedures {
         true
     }
 
-    /// Names the places outside a node that contain its address. The text follows the word "in".
+    /// Names the places outside a node that contain its address. The text follows the word "update".
     fn other_users_of_address(&self) -> &'static str {
-        "each API server's --etcd-servers and in the configuration from which the nodes are installed"
+        "each API server's --etcd-servers and your node inventory"
     }
 }
 

@@ -78,8 +78,7 @@ impl<'a> ClusterView<'a> {
         let mut commands = self.address_change_commands(moves);
         let mut final_check = None;
         if needs_recovery {
-            text += " To keep the new addresses, run these commands, which need every node because they \
-                     recover the cluster.";
+            text += " To keep the new ones, run this recovery, which needs every node.";
             commands.push(self.recover_command_with("").into());
         } else if restarted.iter().any(|it| self.awaits_comparison(it)) {
             text += " To keep the new address, run these commands, which leave etcd stopped until the \
@@ -120,12 +119,8 @@ impl<'a> ClusterView<'a> {
             .into_iter()
             .chain(procedures.caveat());
         remedy.caveat = caveats.reduce(|first, second| format!("{first} {second}"));
-        let elsewhere = has_new_address.then(|| {
-            format!(
-                "Also change the address in {}.",
-                procedures.other_users_of_address()
-            )
-        });
+        let elsewhere = has_new_address
+            .then(|| format!("Also update {}.", procedures.other_users_of_address()));
         self.manual_restart_note(&restarted)
             .into_iter()
             .chain(elsewhere)
