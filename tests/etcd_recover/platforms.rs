@@ -107,6 +107,13 @@ pub fn kubeadm_with_moved_manifests() {
     }
     // Without data, nothing shows that the manifests are those of the members.
     user.expect(&["recover", "--dry-run"], 3, "lab-stopped/etcd.yaml");
+    // Health finds the moved data, and the operator declares it outdated.
+    let step = user.health()["plan"]["steps"][0].to_string();
+    assert!(step.contains("rename `member`"), "{step}");
+    for node in stopped {
+        let data = node.host_path("/var/lib/etcd").with_extension("away");
+        fs::rename(data.join("member"), data.join("outdated")).unwrap();
+    }
     for step in &user.health()["plan"]["steps"].as_array().unwrap()[..2] {
         assert_eq!(
             user.paste(step["commands"][0].as_str().unwrap(), &[]).code,
