@@ -146,6 +146,10 @@ impl<'a> Operator<'a> {
                 Value::from(report.steps.clone())
             ));
             for step in &report.steps {
+                if step["findings"][0] == "data-elsewhere" {
+                    self.retire_moved_data(step);
+                    break;
+                }
                 self.follow_text(
                     step,
                     report
@@ -170,6 +174,18 @@ impl<'a> Operator<'a> {
             followed.push(first["findings"][0].as_str().unwrap().to_owned());
             seen.push(report.advice());
             latest = Some(self.steady_report(|report| report.is_healthy));
+        }
+    }
+
+    /// The operator moved that data away on purpose, and so takes the second choice on every node.
+    fn retire_moved_data(&self, step: &Value) {
+        let label = step["choices"][1]["label"].as_str().unwrap();
+        let (_, path) = label.split_once("rename `member` in ").unwrap();
+        let path = path.trim_end_matches('.');
+        assert!(path.ends_with(".old\""), "{label}");
+        let rename = format!("test ! -e {path}/member || mv {path}/member {path}/outdated");
+        for node in NODES {
+            self.site.shell(node, &rename).unwrap();
         }
     }
 
