@@ -403,7 +403,7 @@ impl Candidate {
             member.can_start && log.ending.has_all_entries() && self.history == Lineage::Same;
         // Until it has caught up with a leader, a wiped member may lack entries that it once acknowledged.
         if self.id != Some(log.owner) || !log.history.has_caught_up() {
-            self.distrust("its log does not hold this member's history");
+            self.distrust("its log may lack entries that this member acknowledged");
         }
     }
 
