@@ -146,7 +146,7 @@ impl<'a> Operator<'a> {
                 Value::from(report.steps.clone())
             ));
             for step in &report.steps {
-                if step["findings"][0] == "data-elsewhere" {
+                if step["findings"][0] == "data-elsewhere" && step["kind"] == "decision" {
                     self.retire_moved_data(step);
                     break;
                 }

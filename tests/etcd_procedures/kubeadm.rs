@@ -83,7 +83,7 @@ pub fn stopped_then_all_moved() {
         original.replace(" path: /var/lib/etcd", " path: /var/lib/other"),
     )
     .unwrap();
-    let report = operator.report("process-exited");
+    let report = operator.report("data-elsewhere");
     assert!(report.contains("/var/lib/other") && !report.contains("etcd-replace restart"));
     fs::write(&stopped, original).unwrap();
     operator.follow("process-exited");
