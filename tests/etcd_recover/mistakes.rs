@@ -314,3 +314,37 @@ fn force(outage: &Outage, node: usize) {
     });
     keys.unwrap();
 }
+
+/// The logs of a restored cluster end at a lower index than the backup, although they are newer.
+#[test]
+fn a_second_restore_of_a_backup_needs_consent_for_the_writes_in_the_logs() {
+    let outage = Outage::new();
+    let (lab, all) = (&outage.lab, [0, 1, 2]);
+    outage.writers(&[0]).stop();
+    let backup = outage.backup();
+    outage.kill(&all);
+    outage.wipe(&all);
+    let peers = all.map(|at| format!("{}={}", outage.name(at), lab.node(at).peer_url()));
+    for at in all {
+        let (node, data) = (lab.node(at), lab.node(at).data_dir());
+        Run::new(&lab.binaries().etcdctl)
+            .args(["snapshot", "restore", &backup, "--name", &outage.name(at)])
+            .args(["--initial-cluster", &peers.join(",")])
+            .args(["--initial-advertise-peer-urls", &node.peer_url()])
+            .arg("--data-dir")
+            .arg(data.join("restored"))
+            .succeed();
+        fs::rename(data.join("restored/member"), data.join("member")).unwrap();
+    }
+    outage.start(&all);
+    let leader = lab.leader().unwrap();
+    lab.etcdctl_at(leader)
+        .call(["put", "/only-in-the-logs", "1"]);
+    outage.kill(&all);
+    for at in all {
+        fs::remove_file(lab.node(at).data_dir().join("member/snap/db")).unwrap();
+    }
+    let recover = ["recover", "--yes", "--snapshot", &backup];
+    outage.user.expect(&recover, 3, "newer-data-exists");
+    assert_eq!(outage.user.run_directory(), None);
+}

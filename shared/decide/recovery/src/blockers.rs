@@ -256,7 +256,10 @@ impl Evidence {
             return None;
         }
         let advice = self.advice_to_keep_newer_data();
-        let negation = match self.is_split() {
+        // A comparison of the data can also end without a proof.
+        let is_unproven =
+            |it: &Candidate| it.is_uncontained && !self.is_ahead_by_position(it, source);
+        let negation = match self.is_split() || self.candidates.iter().any(is_unproven) {
             true => "is not known to",
             false => "does not",
         };
@@ -294,6 +297,11 @@ impl Evidence {
         } else if let Some(member) = member_to_replay {
             let name = base::shell::quote(&self.candidates[member].name);
             format!("to replay it on top of the snapshot, add `--source {name}`")
+        } else if self.snapshot.is_some()
+            && self.salvage.is_none()
+            && self.candidates.iter().all(|it| it.live.is_none())
+        {
+            "use a newer snapshot, or add `--salvage --dry-run` to see what can be rebuilt from the members' files".to_owned()
         } else {
             "if that member still responds, take a snapshot of it and use `--snapshot FILE`"
                 .to_owned()

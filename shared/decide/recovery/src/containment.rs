@@ -41,6 +41,8 @@ pub struct Circumstances {
     pub sign: Option<Sign>,
     /// Whether the cluster may have writes that were not in the kept files when those were read.
     pub kept_may_lag: bool,
+    /// Whether the kept data is a backup of unknown age, instead of the cluster's current data.
+    pub kept_is_backup: bool,
     /// Whether a leader and one follower are a quorum.
     pub two_are_a_quorum: bool,
 }
@@ -116,6 +118,12 @@ pub fn judge(member: &Facts, overlap: &Overlap, circumstances: Circumstances) ->
     if stored.altered > 0 && !is_damage {
         sign.get_or_insert(Sign::OlderCopy);
     }
+    // A restore starts the indexes again, so a log can be newer than a backup that has a higher index.
+    let may_be_newer = member.has_received_database
+        || !overlap.has_logged_record && !is_log_known(member, &overlap, sign);
+    if circumstances.kept_is_backup && may_be_newer {
+        sign.get_or_insert(Sign::OlderCopy);
+    }
     let has_own_users = !log_covers_database
         && overlap.kept.auth.is_some()
         && member.auth != overlap.kept.auth
@@ -160,6 +168,17 @@ fn mismatches(records: RecordOverlap) -> usize {
     records.own + records.altered + records.moved + records.later
 }
 
+/// Whether the kept data accounts for each write in the member's log.
+fn is_log_known(member: &Facts, overlap: &Overlap, sign: Option<Sign>) -> bool {
+    let Overlap { log, replayed, .. } = overlap;
+    let is_log_in_records = member.is_replay_exact
+        && overlap.has_last_replayed
+        && mismatches(*replayed) == 0
+        && (sign.is_none() || replayed.absent == 0);
+    log.last_shared >= member.last_write_index
+        || is_log_in_records && (log.last_shared == 0 || log.uncommitted_writes == 0)
+}
+
 /// Names the part of the member's files that nothing in the kept data accounts for.
 fn find_gap(member: &Facts, overlap: &Overlap, sign: Option<Sign>) -> Option<&'static str> {
     let Overlap {
@@ -179,24 +198,19 @@ fn find_gap(member: &Facts, overlap: &Overlap, sign: Option<Sign>) -> Option<&'s
     // After a restore or a forced start, a key that the kept data lacks has not necessarily been deleted.
     let are_records_shared =
         stored.has_newest && !overlap.may_hide_deletion && (sign.is_none() || stored.absent == 0);
-    let is_log_in_records = member.is_replay_exact
-        && overlap.has_last_replayed
-        && mismatches(*replayed) == 0
-        && (sign.is_none() || replayed.absent == 0);
     let is_database_known = is_vouched_for
         || member.database != Condition::Damaged
             && (has_same_auth || member.auth_revision <= 1)
             && (is_empty || are_records_shared);
-    let is_log_known = member.last_write_index == 0
-        || is_log_shared
-        || is_log_in_records && (log.last_shared == 0 || log.uncommitted_writes == 0);
     Some(if stored.altered > 0 {
         "some of its values differ, as after damage"
     } else if stored.moved > 0 {
         "it has some writes at other revisions"
     } else if member.has_unread_end {
         "the end of its write-ahead log is damaged"
-    } else if is_database_known && is_log_known {
+    } else if member.has_received_database {
+        "its newer .snap.db file was not read"
+    } else if is_database_known && is_log_known(member, overlap, sign) {
         return None;
     } else if kept.database == Condition::Absent && kept.log == Condition::Absent {
         "no other member's files were read"

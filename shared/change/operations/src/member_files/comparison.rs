@@ -197,6 +197,7 @@ impl Subject<'_> {
         let mut circumstances = Circumstances {
             sign: self.sign(Some(&outline.facts)),
             kept_may_lag: follows && self.depth() == Depth::Recent,
+            kept_is_backup: false,
             two_are_a_quorum: self.view.quorum.voters == 3,
         };
         // An ordinary replacement has its snapshot instead, and adds no container to a healthy pod.

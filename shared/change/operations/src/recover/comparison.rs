@@ -47,11 +47,11 @@ impl Member {
     }
 }
 
-async fn containment(data: &StoredData, kept: &StoredData, kept_may_lag: bool) -> Containment {
-    let circumstances = Circumstances {
-        kept_may_lag,
-        ..Circumstances::default()
-    };
+async fn containment(
+    data: &StoredData,
+    kept: &StoredData,
+    circumstances: Circumstances,
+) -> Containment {
     match async {
         data.judge(&mut data.outline(Depth::Recent).await?, kept, circumstances)
             .await
@@ -116,7 +116,12 @@ impl Recovery {
             let kept_may_lag = source.log.is_some_and(|owner| {
                 ![BaseData::Member(owner), BaseData::Empty].contains(&source.base)
             });
-            Some(containment(&data, &self.source_data(source)?, kept_may_lag).await)
+            let circumstances = Circumstances {
+                kept_may_lag,
+                kept_is_backup: source.base == BaseData::Snapshot && source.log.is_none(),
+                ..Circumstances::default()
+            };
+            Some(containment(&data, &self.source_data(source)?, circumstances).await)
         };
         futures_util::future::join_all((0..self.members.len()).map(compare)).await
     }
@@ -167,7 +172,8 @@ impl Recovery {
         {
             for (other, difference) in &listed {
                 if difference.a.limits.is_empty()
-                    && containment(&data, &other.reopened(), false).await == Containment::Contained
+                    && containment(&data, &other.reopened(), Circumstances::default()).await
+                        == Containment::Contained
                 {
                     continue 'members;
                 }
@@ -239,7 +245,7 @@ impl Recovery {
             workspace.paths.location(),
         );
         let kept = StoredData::local("the recovered data", &self.recovered_data()?.snapshot);
-        let containment = containment(&data, &kept, false).await;
+        let containment = containment(&data, &kept, Circumstances::default()).await;
         self.context.write_event(Event::Compared {
             member: name.clone(),
             containment: containment.clone(),
@@ -311,7 +317,7 @@ impl Recovery {
             ) || self.record.choices.overwrite
                 && member.containment == Some(Containment::Contained);
             if is_open && source.base != BaseData::Salvaged {
-                let mut result = containment(&data, &kept, false).await;
+                let mut result = containment(&data, &kept, Circumstances::default()).await;
                 match &mut result {
                     Containment::OwnWrites { .. } => found.push(member.name().to_owned()),
                     // The result has no log, in which it could show that it shares a restore with the member.

@@ -263,3 +263,46 @@ fn the_database_of_a_failed_join_holds_no_writes() {
         assert_eq!(damaged.facts.database, Condition::Damaged);
     }
 }
+
+fn beside_backup(member: &Contents, backup: &[Write]) -> Containment {
+    let circumstances = Circumstances {
+        kept_is_backup: true,
+        ..Circumstances::default()
+    };
+    let overlap = read(Some(database(backup, 0)), None).overlap(&member.outline(Depth::All));
+    judge(&member.facts, &overlap, circumstances).containment
+}
+
+#[test]
+fn a_higher_index_does_not_show_that_a_backup_has_the_writes_of_a_log() {
+    let random = &mut Rng::with_seed(1);
+    let (backup, later) = (writes(random, "old", 60), writes(random, "new", 8));
+    assert!(beside_backup(&read(None, Some(log(&later, 3))), &backup).needs_consent());
+
+    let earlier = &backup[..50];
+    let mut damaged = database(earlier, 0);
+    damaged[..100].fill(0);
+    for file in [database(earlier, 0), damaged] {
+        let member = read(Some(file), Some(log(earlier, 3)));
+        assert!(!beside_backup(&member, &backup).needs_consent());
+    }
+}
+
+#[test]
+fn a_received_database_is_not_called_contained_unless_it_is_outdated() {
+    let history = writes(&mut Rng::with_seed(1), "a", 9);
+    let (old, directory) = (&history[..5], tempfile::tempdir().unwrap());
+    fs::write(directory.path().join("db"), database(old, 0)).unwrap();
+    for (index, is_newer) in [(5, false), (9, true)] {
+        let path = directory.path().join(format!("{index:016x}.snap.db"));
+        fs::write(path, database(&history[..index], 0)).unwrap();
+        let member = Contents::read(&Location::Member {
+            snap_dir: directory.path().into(),
+            wal_dir: directory.path().into(),
+        })
+        .unwrap();
+        let result = containment(&member, &read(Some(database(old, 0)), Some(log(old, 0))));
+        assert_eq!(result != Containment::Contained, is_newer);
+        assert_eq!(beside_backup(&member, old).needs_consent(), is_newer);
+    }
+}

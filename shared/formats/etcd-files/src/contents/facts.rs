@@ -38,6 +38,8 @@ pub struct Facts {
     pub stored_records: usize,
     /// Whether etcd created the database but ended before it could store keys, as it does in a failed join.
     pub is_database_unused: bool,
+    /// Whether a leader sent a newer database (`INDEX.snap.db`) that has not replaced this one. It is not read.
+    pub has_received_database: bool,
     /// A digest of the users, the roles and whether authentication is enabled.
     pub auth: Option<u64>,
     /// Rises with each change of the users or roles.
@@ -86,6 +88,9 @@ impl Facts {
         }
         if self.log == Condition::Damaged {
             limits.push("its write-ahead log is damaged");
+        }
+        if self.has_received_database {
+            limits.push("its newer .snap.db file was not read");
         }
         if limits.is_empty() && !self.is_replay_exact {
             limits.push("the effect of some requests in its write-ahead log is unknown");

@@ -43,6 +43,8 @@ pub struct Overlap {
     pub replayed: RecordOverlap,
     /// Whether the replay wrote nothing, or the kept data has its last write, committed or not.
     pub has_last_replayed: bool,
+    /// Whether the member's newest record is both in its own log and in the kept data.
+    pub has_logged_record: bool,
     /// Whether the member may have deleted a kept key, and compacted the deletion away.
     pub may_hide_deletion: bool,
     /// Whether the kept log lacks a write, or the term, with which the member's database ends.
@@ -136,6 +138,10 @@ impl Contents {
                 .replayed
                 .last()
                 .is_none_or(|(record, ..)| self.has(record)),
+            has_logged_record: member
+                .stored
+                .last()
+                .is_some_and(|(record, _, is_logged)| *is_logged && self.has(record)),
             may_hide_deletion: self.may_hide_deletion(member),
             log_contradicts_database: self.log_contradicts_database(member),
         }

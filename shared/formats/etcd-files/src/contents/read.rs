@@ -13,7 +13,7 @@ use super::log::Log;
 use super::records::{DELETED, Records};
 use super::replay::Replay;
 use super::{Depth, KeyMeasure, Outline, database};
-use crate::files::find_files;
+use crate::files::{find_files, snapshot_database_index, sorted_file_names};
 use crate::meta_pages::looks_like_bbolt;
 use crate::{DbError, FileSource, Source as _};
 
@@ -62,6 +62,11 @@ impl Contents {
         // Beside a log, such a file has taken the place of a database that was lost.
         if is_directory && facts.is_database_unused && facts.log == Condition::Absent {
             facts.database = Condition::Absent;
+        }
+        if is_directory && let Some(snap_dir) = database.as_deref().and_then(Path::parent) {
+            facts.has_received_database = sorted_file_names(snap_dir)?
+                .iter()
+                .any(|name| snapshot_database_index(name) > Some(facts.applied_index()));
         }
         let lacks_last_entries = facts.log == Condition::Absent
             || facts.is_database_ahead_of_log()
