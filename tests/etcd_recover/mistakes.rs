@@ -315,36 +315,58 @@ fn force(outage: &Outage, node: usize) {
     keys.unwrap();
 }
 
-/// The logs of a restored cluster end at a lower index than the backup, although they are newer.
+/// A restore starts the indexes again, so they do not show whether a backup has the writes of a log.
 #[test]
 fn a_second_restore_of_a_backup_needs_consent_for_the_writes_in_the_logs() {
     let outage = Outage::new();
-    let (lab, all) = (&outage.lab, [0, 1, 2]);
-    outage.writers(&[0]).stop();
+    let (lab, user, all) = (&outage.lab, &outage.user, [0, 1, 2]);
     let backup = outage.backup();
     outage.kill(&all);
     outage.wipe(&all);
     let peers = all.map(|at| format!("{}={}", outage.name(at), lab.node(at).peer_url()));
-    for at in all {
-        let (node, data) = (lab.node(at), lab.node(at).data_dir());
+    let restore = |at: usize, part: &str| {
+        let data = lab.node(at).data_dir();
         Run::new(&lab.binaries().etcdctl)
             .args(["snapshot", "restore", &backup, "--name", &outage.name(at)])
             .args(["--initial-cluster", &peers.join(",")])
-            .args(["--initial-advertise-peer-urls", &node.peer_url()])
-            .arg("--data-dir")
+            .args(["--initial-advertise-peer-urls", &lab.node(at).peer_url()])
+            .args(["--initial-cluster-token=etcd-cluster-1", "--data-dir"])
             .arg(data.join("restored"))
             .succeed();
-        fs::rename(data.join("restored/member"), data.join("member")).unwrap();
-    }
-    outage.start(&all);
-    let leader = lab.leader().unwrap();
-    lab.etcdctl_at(leader)
+        fs::rename(data.join("restored").join(part), data.join(part)).unwrap();
+        fs::remove_dir_all(data.join("restored")).unwrap();
+    };
+    let lose_databases = || {
+        for at in all {
+            fs::remove_file(lab.node(at).data_dir().join("member/snap/db")).unwrap();
+        }
+    };
+    let start_with = |part| {
+        for at in all {
+            restore(at, part);
+        }
+        outage.start(&all);
+        lab.leader().unwrap()
+    };
+    lab.etcdctl_at(start_with("member"))
         .call(["put", "/only-in-the-logs", "1"]);
     outage.kill(&all);
-    for at in all {
-        fs::remove_file(lab.node(at).data_dir().join("member/snap/db")).unwrap();
-    }
+    lose_databases();
     let recover = ["recover", "--yes", "--snapshot", &backup];
-    outage.user.expect(&recover, 3, "newer-data-exists");
-    assert_eq!(outage.user.run_directory(), None);
+    user.expect(&recover, 3, "newer-data-exists");
+
+    // These writes take the logs past the backup's index.
+    start_with("member/snap/db");
+    let keys = outage.crash(&all);
+    lose_databases();
+    for name in all.map(|at| outage.name(at)) {
+        let replay = [&recover[..], &["--source", &name]].concat();
+        user.expect(&replay, 3, "is not known to contain (newer-data-exists)");
+    }
+    assert_eq!(user.run_directory(), None);
+
+    // This is the procedure in docs/reference/recovery.md.
+    restore(0, "member/snap/db");
+    user.recover(&[]);
+    outage.assert_recovered(&all, &keys);
 }

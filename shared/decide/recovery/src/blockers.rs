@@ -282,9 +282,13 @@ impl Evidence {
             Some(other) != self.source()
                 && !members.any(|it| evidence.is_ahead_by_position(it, other))
         };
+        // If the snapshot is not from one member's log, it is not from those of its peers either.
+        let is_replay_trusted = self
+            .requested_source
+            .is_none_or(|at| !self.candidates[at].is_uncontained);
         let member_to_replay = (0..self.candidates.len()).find(|member| {
             let other = self.snapshot.and(self.replay_source(*member));
-            other.is_some_and(|other| is_better(self, other))
+            is_replay_trusted && other.is_some_and(|other| is_better(self, other))
         });
         if self.is_split() {
             "the histories differ and cannot be merged. The files of those members are set aside, not deleted".to_owned()

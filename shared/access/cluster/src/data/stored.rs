@@ -9,7 +9,7 @@ use std::time::Duration;
 use base::error::ShownError;
 use diff_report::{Difference, Side};
 use etcd_files::contents::{
-    Contents, Depth, KeyGroups, KeyMeasure, Keys, Location, Outline, Query,
+    Contents, Depth, KeyGroups, KeyMeasure, Keys, Location, Outline, Overlap, Query,
 };
 use machine::Machine;
 use recovery::containment::{Circumstances, Containment, Judgement, judge};
@@ -70,12 +70,7 @@ impl StoredData {
         circumstances: Circumstances,
     ) -> Result<Judgement, ShownError> {
         loop {
-            let overlap = kept
-                .ask(
-                    || Query::Overlap(Box::new(outline.clone())),
-                    |contents| contents.overlap(outline),
-                )
-                .await?;
+            let overlap = kept.overlap(outline).await?;
             let judgement = judge(&outline.facts, &overlap, circumstances);
             base::log::event(format!(
                 "comparison of {} with {}: {:?}, {:?}, {judgement:?}",
@@ -87,6 +82,14 @@ impl StoredData {
             }
             *outline = self.outline(Depth::All).await?;
         }
+    }
+
+    pub async fn overlap(&self, outline: &Outline) -> Result<Overlap, ShownError> {
+        self.ask(
+            || Query::Overlap(Box::new(outline.clone())),
+            |contents| contents.overlap(outline),
+        )
+        .await
     }
 
     pub async fn difference(&self, other: &Self) -> Result<Difference, ShownError> {

@@ -11,7 +11,7 @@ use diff_report::Difference;
 use engine::journal::Event;
 use etcd_files::contents::{Depth, Location};
 use planner::{Action, KeptData, Refusal};
-use recovery::containment::{Circumstances, Containment};
+use recovery::containment::{Circumstances, Containment, judge_skipped_entries};
 use recovery::{BaseData, Evidence, Loss, Source};
 use salvage::STAGED_DATABASE;
 
@@ -97,9 +97,12 @@ impl Recovery {
             {
                 return Some(Containment::Contained);
             }
-            let data = self.members[at]
-                .stored_data()
-                .filter(|_| source.log != Some(at))?;
+            let data = self.members[at].stored_data()?;
+            if source.log == Some(at) {
+                let backup = StoredData::local("the snapshot", &self.snapshot_file()?);
+                let outline = backup.outline(Depth::Recent).await.ok()?;
+                return judge_skipped_entries(&data.overlap(&outline).await.ok()?);
+            }
             if source
                 == (Source {
                     base: BaseData::Member(at),

@@ -8,7 +8,7 @@ use std::path::Path;
 use prost::Message as _;
 
 use super::facts::{Beginning, Condition, Facts};
-use super::records::digest;
+use super::records::{DELETED, Record, digest};
 use crate::wal::messages::{ALARM_GET, ENTRY_NORMAL, Operation, Put, RaftRequest};
 use crate::wal::{FullEntry, Metadata, RecordKind, SnapshotRecord, State, visit_intact_records};
 use crate::{BOOTSTRAP_TERM, EntryKind, LogEntry, WalIdentity, WalScan};
@@ -75,6 +75,21 @@ impl Log {
                 .any(|entry| entry.id.term == *term)
         });
         Ok(log)
+    }
+
+    /// Whether this log has the request that wrote a database's newest value, or has no request that could.
+    pub fn may_have_written<'r>(
+        &self,
+        mut records: impl DoubleEndedIterator<Item = &'r Record>,
+        database: &Facts,
+    ) -> bool {
+        let newest = records.rfind(|record| record.value != DELETED);
+        newest.is_some_and(|record| self.first_put(record.content()).is_some())
+            || database.identity.consistent_index.is_some_and(|applied| {
+                self.puts
+                    .iter()
+                    .all(|put| put.has_lease || put.index > applied)
+            })
     }
 
     fn add(

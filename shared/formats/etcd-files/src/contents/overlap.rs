@@ -49,6 +49,8 @@ pub struct Overlap {
     pub may_hide_deletion: bool,
     /// Whether the kept log lacks a write, or the term, with which the member's database ends.
     pub log_contradicts_database: bool,
+    /// Like [`Facts::is_database_from_log`], for the member's database and the kept log.
+    pub is_database_from_kept_log: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -144,6 +146,10 @@ impl Contents {
                 .is_some_and(|(record, _, is_logged)| *is_logged && self.has(record)),
             may_hide_deletion: self.may_hide_deletion(member),
             log_contradicts_database: self.log_contradicts_database(member),
+            is_database_from_kept_log: self.log.may_have_written(
+                member.stored.iter().map(|(record, ..)| record),
+                &member.facts,
+            ),
         }
     }
 

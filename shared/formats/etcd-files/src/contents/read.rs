@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::database::Pages;
 use super::facts::{Beginning, Condition, Facts};
 use super::log::Log;
-use super::records::{DELETED, Records};
+use super::records::Records;
 use super::replay::Replay;
 use super::{Depth, KeyMeasure, Outline, database};
 use crate::files::{find_files, snapshot_database_index, sorted_file_names};
@@ -77,15 +77,7 @@ impl Contents {
             (facts.revision, facts.stored_records) = (all.revision, all.stored_records);
         }
 
-        let applied = facts.identity.consistent_index;
-        let newest = stored.all.iter().rfind(|record| record.value != DELETED);
-        facts.is_database_from_log = newest
-            .is_some_and(|record| log.first_put(record.content()).is_some())
-            || applied.is_some_and(|applied| {
-                log.puts
-                    .iter()
-                    .all(|put| put.has_lease || put.index > applied)
-            });
+        facts.is_database_from_log = log.may_have_written(stored.all.iter(), &facts);
         let has_no_gap_after =
             |index| log.after(index).len() as u64 == facts.last_index.saturating_sub(index);
         let (applied, commit) = (
