@@ -12,7 +12,7 @@ use lab::User;
 use crate::crash::{Came, Scene, TARGET, all_are_asked_for, every_point};
 
 /// Lines that CI takes: number, from 0, what is in it, and whether to roll back after it.
-const FEW: &[(usize, &str, bool)] = &[(14, "\"event\":\"done\",\"step\":\"remove\"", false)];
+const FEW: &[(usize, &str, bool)] = &[(15, "\"event\":\"done\",\"step\":\"remove\"", false)];
 
 /// Kills the tool at the sync of journal line `line` (from 0), and takes the line away.
 fn killed_at_sync(line: usize, mark: &str, prefers_rollback: bool) -> Came {
