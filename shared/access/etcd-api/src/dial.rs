@@ -275,3 +275,22 @@ impl Connection {
         self.first_error.get().cloned()
     }
 }
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_server_that_ends_during_the_dial_is_not_unreachable() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let endpoint = Endpoint::parse(&url, false).unwrap();
+        let (result, ()) = tokio::join!(Tcp.open(&endpoint), async { drop(listener) });
+        let error = result.err().unwrap();
+        // A busy kernel may handle the first packet only after the port has closed.
+        assert!(
+            matches!(error, EtcdError::Broken { .. } | EtcdError::Refused { .. }),
+            "{error}"
+        );
+    }
+}

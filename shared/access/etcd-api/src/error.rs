@@ -114,6 +114,8 @@ impl EtcdError {
         let (endpoint, why) = (endpoint.to_owned(), error.to_string());
         match error.kind() {
             ErrorKind::ConnectionRefused => Self::Refused { endpoint },
+            // The address answered. A member in a crash loop resets what its kernel had already accepted.
+            ErrorKind::ConnectionReset => Self::broken(endpoint, "the TCP handshake", why),
             _ if why.contains("failed to lookup address") => Self::Dns { endpoint, why },
             _ => Self::NoRoute { endpoint, why },
         }
