@@ -166,9 +166,14 @@ pub fn judge(member: &Facts, overlap: &Overlap, circumstances: Circumstances) ->
 
 /// Judges the entries that a replay skips because a backup's index is past them. They are newer than the backup
 /// if it was taken before a restore. `backup` was looked up in the files of the log's owner.
-pub fn judge_skipped_entries(backup: &Overlap) -> Option<Containment> {
-    (!backup.is_database_from_kept_log).then(|| Containment::Unknown {
-        reason: "its log lacks the newest write of the snapshot".to_owned(),
+pub fn judge_skipped_entries(backup: Result<&Overlap, &str>) -> Option<Containment> {
+    let reason = match backup {
+        Ok(overlap) if overlap.is_database_from_kept_log => return None,
+        Ok(_) => "its log lacks the newest write of the snapshot",
+        Err(why_unread) => why_unread,
+    };
+    Some(Containment::Unknown {
+        reason: reason.to_owned(),
         sign: Some(Sign::OlderCopy),
     })
 }

@@ -100,8 +100,8 @@ impl Recovery {
             let data = self.members[at].stored_data()?;
             if source.log == Some(at) {
                 let backup = StoredData::local("the snapshot", &self.snapshot_file()?);
-                let outline = backup.outline(Depth::Recent).await.ok()?;
-                return judge_skipped_entries(&data.overlap(&outline).await.ok()?);
+                let overlap = async { data.overlap(&backup.outline(Depth::Recent).await?).await };
+                return judge_skipped_entries(overlap.await.as_ref().map_err(ShownError::message));
             }
             if source
                 == (Source {

@@ -306,3 +306,9 @@ fn a_received_database_is_not_called_contained_unless_it_is_outdated() {
         assert_eq!(beside_backup(&member, old).needs_consent(), is_newer);
     }
 }
+
+#[test]
+fn a_replay_on_a_backup_needs_consent_if_the_two_could_not_be_compared() {
+    let result = judge_skipped_entries(Err("the connection was lost"));
+    assert!(result.unwrap().needs_consent());
+}
