@@ -46,10 +46,22 @@ pub enum Event {
     RunAlone(usize),
     /// Starts the service once with `--force-new-cluster`.
     Force(usize),
+    /// An earlier incident, which the plugin has repaired without a loss.
+    Past(Repair),
     /// Runs `repair` until it begins this step.
     PauseRepair(&'static str),
     ContinueRepair,
     KillRepair,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum Repair {
+    /// This member was replaced.
+    Replacement(usize),
+    /// The quorum was recovered from this member.
+    Recovery(usize),
+    /// A new backup was restored over the cluster.
+    Restore,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -88,9 +100,8 @@ impl Site {
             }
             Event::ListAlarms => {
                 let url = self.lab.node(self.serving()).client_url();
-                let mut client =
-                    lab::setup::ReferenceClient::connect(&url, &self.lab.client_files()).unwrap();
-                (0..200).for_each(|_| drop(client.call(&["alarms"])));
+                let mut client = lab::Connection::new(&url, &self.lab.client_files()).unwrap();
+                (0..200).for_each(|_| drop(client.list_alarms()));
             }
             Event::Backup => {
                 self.etcdctl(&[
@@ -183,6 +194,7 @@ impl Site {
                 self.shell(node, "echo ETCD_FORCE_NEW_CLUSTER=true >>/etc/etcd/etcd.env; systemctl start etcd; sed -i /FORCE_NEW/d /etc/etcd/etcd.env");
                 self.ledger.write(&|| self.lab.etcdctl(node));
             }
+            Event::Past(repair) => self.repair_earlier(repair),
             Event::PauseRepair(step) => {
                 let repair = self
                     .user
@@ -198,6 +210,24 @@ impl Site {
             ),
             Event::KillRepair => self.paused.take().unwrap().kill(),
         }
+    }
+
+    fn repair_earlier(&mut self, repair: Repair) {
+        let (damaged, command) = match repair {
+            Repair::Replacement(node) => (vec![node], format!("node n{}", node + 1)),
+            Repair::Recovery(node) => (vec![(node + 1) % 3, (node + 2) % 3], "recover".to_owned()),
+            Repair::Restore => {
+                let path = self.user.file("earlier.db").display().to_string();
+                self.etcdctl(&["snapshot", "save", &path]);
+                (Vec::new(), format!("recover --overwrite --snapshot {path}"))
+            }
+        };
+        for node in damaged {
+            self.apply(Event::Kill(node));
+            self.apply(Event::DestroyMeta(node));
+        }
+        self.user
+            .expect_replace(&format!("{command} --yes"), 0, &[]);
     }
 
     fn restore(&self, node: usize) {

@@ -5,7 +5,7 @@
 use fastrand::Rng;
 
 use crate::event::Event::{self, *};
-use crate::event::Files;
+use crate::event::{Files, Repair};
 
 pub fn incident(random: &mut Rng) -> Vec<Event> {
     let mut nodes = [0, 1, 2];
@@ -16,6 +16,7 @@ pub fn incident(random: &mut Rng) -> Vec<Event> {
     events.extend([Backup, Write]);
     events.extend(sometimes(random, 4, [Compact, Write]));
     events.extend(sometimes(random, 5, [ListAlarms, Write]));
+    let failure_begins = events.len();
     match random.u8(..10) {
         // One member fails, and the others go on.
         0..3 => {
@@ -63,6 +64,19 @@ pub fn incident(random: &mut Rng) -> Vec<Event> {
                 KillRepair
             });
         }
+    }
+    // Half of the clusters were repaired before, and some of those have taken no write since.
+    let repairs = [
+        Repair::Replacement(c),
+        Repair::Recovery(a),
+        Repair::Recovery(c),
+        Repair::Restore,
+    ];
+    if let Some(repair) = repairs.get(random.usize(..2 * repairs.len())) {
+        events.insert(
+            if random.bool() { 1 } else { failure_begins },
+            Past(*repair),
+        );
     }
     events
 }

@@ -9,8 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use lab::setup::ReferenceClient;
-use lab::{Run, eventually};
+use lab::{Connection, Run, eventually};
 
 const PREFIX: &str = "/registry/secrets/shop/";
 
@@ -92,12 +91,12 @@ impl Ledger {
         let work = move || {
             let mut clients: Vec<_> = urls
                 .iter()
-                .map(|url| ReferenceClient::connect(url, &tls).unwrap())
+                .map(|url| Connection::new(url, &tls).unwrap())
                 .collect();
             while !is_stopped.load(Ordering::SeqCst) {
                 let (key, value) = ledger.next();
-                match clients[0].call(&["put", &key, &value]) {
-                    Ok(_) => drop(ledger.state().current.insert(value, key)),
+                match clients[0].put(&key, &value) {
+                    Ok(()) => drop(ledger.state().current.insert(value, key)),
                     Err(_) => clients.rotate_left(1),
                 }
                 thread::sleep(Duration::from_millis(50));
@@ -122,6 +121,8 @@ impl Ledger {
         for (node, directory) in directories.iter().enumerate() {
             let grep = Run::new("grep").env("LC_ALL", "C").args([
                 "-rahoE",
+                // An earlier repair has set these aside.
+                "--exclude-dir=*.before-*",
                 "--include=db",
                 "--include=*.wal",
                 "=W[0-9]{6}=",

@@ -13,8 +13,8 @@ mod mistakes;
 mod operator;
 mod outage;
 mod platforms;
-
 mod releases;
+mod repeats;
 mod restores;
 mod salvage;
 mod scenarios;

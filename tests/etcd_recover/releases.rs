@@ -13,18 +13,21 @@ use lab::fault::Fault;
 use lab::{KubeletEndpoint, Lab, LabSpec, Node, Run, Scenarios, ServiceLab, Style, eventually};
 
 use crate::operator::{Operator, REPLACE, etcdutl};
+use crate::outage::missing;
+use crate::repeats::{damage_two, fill, newest_etcdutl};
 use Operation::{Defrag, MoveLeader, Promote, Quota, Recover, Remove, Replace};
 
 /// This release supports neither `--ssh` nor systemd.
 const FIRST: &str = "c3229a4";
 
 /// Each release, with the operations that it added.
-const RELEASES: [(&str, &[Operation]); 5] = [
+const RELEASES: [(&str, &[Operation]); 6] = [
     (FIRST, &[Replace]),
     ("97cd97d", &[Recover]),
     ("c955820", &[Remove, Defrag]),
     ("7a80521", &[Quota, MoveLeader, Promote]),
     ("fc46ac3", &[]),
+    ("d3132b0", &[]),
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -92,6 +95,28 @@ fn kubeadm() {
         Recover => "start",
         _ => "",
     });
+}
+
+/// Each release begins to recover a cluster that was recovered before, and has taken no write since.
+#[test]
+fn second_recoveries() {
+    let site = Site::docker("second");
+    let Site::Docker(lab) = &site else { return };
+    let (keys, words) = (fill(lab), ["recover".to_owned(), newest_etcdutl()]);
+    let (commit, plugin) = ("HEAD", REPLACE.as_ref());
+    damage_two(lab);
+    site.operator(&Release { commit, plugin })
+        .recover(&[&words[1]]);
+    // d3132b0 refuses to begin one.
+    for (commit, _) in &RELEASES[1..5] {
+        let plugin = &lab::setup::released_plugin(commit).unwrap();
+        let release = Release { commit, plugin };
+        let user = site.operator(&release);
+        damage_two(lab);
+        release.kill_after("stop", &user, &words);
+        user.expect(&["resume"], 0, "");
+        assert_eq!((site.voters(), missing(&keys, lab.etcdctl_at(0))), (3, 0));
+    }
 }
 
 /// Other tests resume this build's replacements and recoveries.

@@ -175,7 +175,9 @@ pub const ENTRIES: &[Entry] = &[
     Entry {
         name: "released-runs",
         what: "every operation of every released commit, killed after each step on Docker and systemd, and resumed by this build",
-        cargo: Lab("etcd_recover -- releases::docker releases::systemd --nocapture"),
+        cargo: Lab(
+            "etcd_recover -- releases::docker releases::systemd releases::second_recoveries --nocapture",
+        ),
         env: &[],
     },
     Entry {

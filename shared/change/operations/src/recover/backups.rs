@@ -145,11 +145,25 @@ impl Recovery {
         };
         let lines = [vec![heading.to_owned()], checked.lines].concat();
         refusal.steps.push(lines.join("\n     "));
-        if let Some((backup, revision)) = checked.best {
+        let source_revision = self
+            .evidence()
+            .ok()
+            .and_then(|evidence| Some(evidence.base(evidence.source()?).revision));
+        if refusal.id == RefusalId::NewerDataExists
+            && checked
+                .best
+                .is_some_and(|(_, revision)| Some(revision) <= source_revision)
+        {
+            let step =
+                "None of them has a higher revision than the source, so a restore would lose more.";
+            refusal.steps.push(step.to_owned());
+        } else if let Some((backup, revision)) = checked.best {
             if let Some(newest) = checked.newest.filter(|it| it.modified > backup.modified) {
+                let place = newest.location();
                 refusal.steps.push(format!(
-"The newest is {}. Use it instead if the cluster was restored or created again after the backup below, because their revisions then cannot be compared.",
-                    newest.location()));
+                    "The newest is {place}. Use it instead if the cluster was restored or created again after \
+                     the backup below, because their revisions then cannot be compared."
+                ));
             }
             let advice = self.offer_restore(backup, revision, &best_copy, refusal);
             let best = backup.location();

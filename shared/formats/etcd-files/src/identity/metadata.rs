@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::alarm::Alarm;
 use super::small_bucket::SmallBucket;
+use crate::BOOTSTRAP_TERM;
 use crate::layout::Revision;
 use crate::mvcc::Compaction;
 
@@ -99,7 +100,7 @@ pub(crate) fn read_identity<'a>(
             .unwrap_or(0)
     };
     let records = |name: &str| bucket(name).into_iter().flatten();
-    let identity = Identity {
+    let mut identity = Identity {
         members: records("members")
             .filter_map(|(_, value)| Member::parse(value))
             .collect(),
@@ -121,6 +122,16 @@ pub(crate) fn read_identity<'a>(
             .is_some_and(|value| value.as_slice() == [1]),
         leases,
     };
+    // A newer `etcdutl snapshot restore` writes these keys too, and etcd 3.4 then never updates them.
+    let is_outdated = match &identity.cluster_version {
+        Some(version) => ["3.2.", "3.3.", "3.4."]
+            .iter()
+            .any(|it| version.starts_with(it)),
+        None => identity.term == Some(BOOTSTRAP_TERM) && identity.conf_state.is_none(),
+    };
+    if is_outdated {
+        (identity.term, identity.conf_state) = (None, None);
+    }
     let compaction = Compaction {
         finished: main_revision("finishedCompactRev"),
         scheduled: main_revision("scheduledCompactRev"),
@@ -149,4 +160,23 @@ pub(super) fn conf_state(value: &[u8]) -> Option<ConfState> {
         voters: ids(json.voters),
         learners: ids(json.learners),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_term_counts_only_if_etcd_keeps_it_up_to_date() {
+        for (version, expected) in [("3.4.0", None), ("", None), ("3.5.0", Some(1))] {
+            let meta = SmallBucket::from([(b"term".to_vec(), 1_u64.to_be_bytes().to_vec())]);
+            let cluster = SmallBucket::from([(b"clusterVersion".to_vec(), version.into())]);
+            let bucket = |name: &str| match name {
+                "meta" => Some(&meta),
+                "cluster" => Some(&cluster),
+                _ => None,
+            };
+            assert_eq!(read_identity(bucket, 0).0.term, expected, "{version}");
+        }
+    }
 }
