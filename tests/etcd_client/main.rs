@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Our etcd client compared with the `etcd-client` crate, for every RPC we use, against real servers.
+//! Our etcd client compared with etcd's JSON gateway and with etcdctl, for every RPC we use, against real servers.
 //!
 //! Reads must return the same values. A change made by one client must be visible to the other, and a
 //! rejected request must give both the same message.
@@ -11,14 +11,14 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use etcd_api::wire::{
-    Compare, CompareUnion, DeleteRangeRequest, Operation, PutRequest, RangeRequest, RequestOp,
-    TxnRequest,
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use etcd_api::{
+    Compare, CompareOp, Dialer, Endpoint, EtcdClient, EtcdError, GetOptions, PutOptions, Txn, TxnOp,
 };
-use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError};
+use futures_util::TryStreamExt as _;
 use lab::loopback::EtcdProcesses;
-use lab::setup::{EtcdBinaries, EtcdRelease, ReferenceClient};
-use lab::{PATIENCE, Run};
+use lab::setup::{EtcdBinaries, EtcdRelease};
+use lab::{Gateway, PATIENCE, Run};
 use model::{ListedMember, MemberId};
 use net::{Pem, TlsMaterial};
 use serde_json::{Value, json};
@@ -41,11 +41,15 @@ async fn compare(release: &EtcdRelease) {
     first.keys().await;
     first.transactions().await;
     first.leases().await;
-    first.hashes().await;
-    first.snapshots(EtcdBinaries::of(release).unwrap()).await;
+    first.hashes(&cluster).await;
+    first
+        .snapshots(&cluster, EtcdBinaries::of(release).unwrap())
+        .await;
+    first.watches().await;
     first.alarms().await;
     first.membership(&mut cluster).await;
     first.authentication(&cluster).await;
+    first.closed_connection(&mut cluster).await;
 }
 
 /// Repeats a step that depends on etcd's background work.
@@ -60,24 +64,65 @@ async fn eventually<T, E: Debug>(mut step: impl AsyncFnMut() -> Result<T, E>) ->
     }
 }
 
-fn put(key: &str, value: &[u8], lease: i64) -> PutRequest {
-    PutRequest {
-        key: key.into(),
-        value: value.into(),
-        lease,
+fn bytes(value: impl AsRef<[u8]>) -> String {
+    BASE64_STANDARD.encode(value)
+}
+
+/// The gateway writes 64-bit numbers as strings, and omits zeros.
+fn number(value: &Value) -> u64 {
+    value.as_str().map_or(0, |text| text.parse().unwrap())
+}
+
+fn hex(value: &Value) -> String {
+    format!("{:x}", number(value))
+}
+
+/// A field that the gateway omits if it has its default value.
+fn or(value: &Value, default: Value) -> Value {
+    if value.is_null() {
+        default
+    } else {
+        value.clone()
     }
+}
+
+/// The header of a response, with the names of the plugins' JSON.
+fn header(response: &Value) -> Value {
+    let header = &response["header"];
+    json!({
+        "cluster_id": hex(&header["cluster_id"]),
+        "member_id": hex(&header["member_id"]),
+        "revision": number(&header["revision"]),
+        "raft_term": number(&header["raft_term"]),
+    })
+}
+
+#[track_caller]
+fn message<T: Debug>(ours: Result<T, EtcdError>) -> String {
+    match ours {
+        Err(EtcdError::Server { message, .. }) => message,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[track_caller]
+fn same_error_as_etcdctl<T: Debug>(ours: Result<T, EtcdError>, etcdctl: Run) {
+    lab::assert_contains(&etcdctl.attempt().unwrap_err(), &message(ours));
 }
 
 /// Both clients, connected to the same member.
 struct Clients {
     ours: EtcdClient,
-    reference: ReferenceClient,
+    gateway: Gateway,
 }
 
 impl Clients {
     async fn connect(cluster: &EtcdProcesses, index: usize) -> Self {
         let (url, files) = (&cluster.endpoints()[index], cluster.client_files());
-        let reference = ReferenceClient::connect(url, &files).unwrap();
+        let gateway = Gateway {
+            url: url.clone(),
+            tls: files.clone(),
+        };
         let [ca, cert, key] = files.map(|file| Some(Pem::load("test", &file).unwrap()));
         let tls = net::client_config(&TlsMaterial {
             ca,
@@ -92,67 +137,90 @@ impl Clients {
         );
         let ours =
             eventually(async || EtcdClient::connect(&dialer, &endpoint, PATIENCE).await).await;
-        Self { ours, reference }
+        eventually(async || gateway.call("maintenance/status", &json!({}))).await;
+        Self { ours, gateway }
     }
 
     #[track_caller]
-    fn theirs(&mut self, call: &[&str]) -> Value {
-        self.reference.call(call).unwrap()
+    fn theirs(&self, path: &str, request: Value) -> Value {
+        self.gateway.call(path, &request).unwrap()
     }
 
     #[track_caller]
-    fn same_error<T: Debug>(&mut self, ours: Result<T, EtcdError>, call: &[&str]) {
-        let Err(EtcdError::Server { message, .. }) = ours else {
-            panic!("{call:?}: {ours:?}")
-        };
-        assert_eq!(Err(message), self.reference.call(call));
+    fn their_put(&self, key: &str, value: &str) -> u64 {
+        let response = self.theirs("kv/put", json!({"key": bytes(key), "value": bytes(value)}));
+        number(&response["header"]["revision"])
+    }
+
+    #[track_caller]
+    fn same_error<T: Debug>(&self, ours: Result<T, EtcdError>, path: &str, request: Value) {
+        assert_eq!(Err(message(ours)), self.gateway.call(path, &request));
     }
 
     /// Compares the keys that start with `prefix`, and returns how many there are.
-    async fn same_range(&mut self, prefix: &str, limit: i64) -> i64 {
+    async fn same_range(&self, prefix: &str, limit: i64) -> i64 {
         let end = format!("{prefix}~");
-        let request = RangeRequest {
-            key: prefix.into(),
-            range_end: end.clone().into(),
-            limit,
-            ..RangeRequest::default()
-        };
-        let range = self.ours.range(request).await.unwrap();
-        let kvs = range.kvs.iter().map(|kv| {
+        let options = GetOptions::new().with_range(&end[..]).with_limit(limit);
+        let ours = self.ours.range(prefix, options).await.unwrap();
+        let request = json!({"key": bytes(prefix), "range_end": bytes(end), "limit": limit});
+        let theirs = self.theirs("kv/range", request);
+        let our_pairs = ours.kvs.iter().map(|kv| {
+            let numbers = [kv.create_revision, kv.mod_revision, kv.version, kv.lease];
+            json!([bytes(&kv.key), bytes(&kv.value), numbers])
+        });
+        let their_pairs = lab::items_if_any(&theirs["kvs"]).map(|kv| {
+            let numbers = ["create_revision", "mod_revision", "version", "lease"];
             json!([
-                kv.key,
-                kv.value,
-                kv.create_revision,
-                kv.mod_revision,
-                kv.version,
-                kv.lease
+                kv["key"],
+                or(&kv["value"], json!("")),
+                numbers.map(|it| number(&kv[it]))
             ])
         });
-        let ours =
-            json!({ "kvs": kvs.collect::<Value>(), "more": range.more, "count": range.count });
-        assert_eq!(
-            ours,
-            self.theirs(&["range", prefix, &end, &limit.to_string()])
-        );
-        range.count
+        assert_eq!(Value::from_iter(our_pairs), Value::from_iter(their_pairs));
+        assert_eq!(ours.more, theirs["more"] == true);
+        assert_eq!(ours.count.cast_unsigned(), number(&theirs["count"]));
+        ours.count
     }
 
-    async fn same_status(&mut self) -> Value {
+    async fn same_status(&self) -> Value {
         // The sizes change when etcd commits, so ours is taken between two equal readings.
         eventually(async || {
-            let before = self.theirs(&["status"]);
+            let theirs = self.theirs("maintenance/status", json!({}));
             let ours = json!(self.ours.status().await.unwrap());
-            if before != self.theirs(&["status"]) {
+            if theirs != self.theirs("maintenance/status", json!({})) {
                 return Err("the status keeps changing");
             }
-            assert_eq!(ours, before);
+            let expected = json!({
+                "header": header(&theirs),
+                "version": theirs["version"],
+                "db_size_bytes": number(&theirs["dbSize"]),
+                "db_size_in_use_bytes": number(&theirs["dbSizeInUse"]),
+                "db_size_quota_bytes": number(&theirs["dbSizeQuota"]),
+                "storage_version": or(&theirs["storageVersion"], json!("")),
+                "leader": hex(&theirs["leader"]),
+                "raft_index": number(&theirs["raftIndex"]),
+                "raft_term": number(&theirs["raftTerm"]),
+                "raft_applied_index": number(&theirs["raftAppliedIndex"]),
+                "errors": or(&theirs["errors"], json!([])),
+                "is_learner": theirs["isLearner"] == true,
+            });
+            assert_eq!(ours, expected);
             Ok(ours)
         })
         .await
     }
 
-    async fn same_members(&mut self, returned: &[ListedMember]) {
-        let theirs = self.theirs(&["member-list"]);
+    async fn same_members(&self, returned: &[ListedMember]) {
+        let list = self.theirs("cluster/member/list", json!({}));
+        let theirs = Value::from_iter(lab::items(&list["members"]).map(|member| {
+            json!({
+                "id": hex(&member["ID"]),
+                "name": or(&member["name"], json!("")),
+                "peer_urls": member["peerURLs"],
+                "client_urls": or(&member["clientURLs"], json!([])),
+                "is_learner": member["isLearner"] == true,
+            })
+        }));
         assert_eq!(json!(returned), theirs);
         for linearizable in [false, true] {
             assert_eq!(
@@ -162,191 +230,211 @@ impl Clients {
         }
     }
 
-    async fn keys(&mut self) {
-        self.theirs(&["put", "/k/ü", "first"]);
-        self.theirs(&["put", "/k/large", &"x".repeat(100_000)]);
-        self.theirs(&["put", "/k/ü", "second"]);
-        self.ours.put(put("/k/empty", b"", 0)).await.unwrap();
-        let written = self.ours.put(put("/k/ü", &[0, 255, 10], 0)).await.unwrap();
-        assert_eq!(json!(written), self.theirs(&["read"]));
-        assert_eq!(
-            json!(self.ours.read(false).await.unwrap().header),
-            self.theirs(&["read"])
-        );
-        assert_eq!(
-            self.theirs(&["range", "/k/ü", "", "0"])["kvs"][0][1],
-            json!([0, 255, 10])
-        );
+    async fn keys(&self) {
+        self.their_put("/k/ü", "first");
+        self.their_put("/k/large", &"x".repeat(100_000));
+        self.their_put("/k/ü", "second");
+        self.ours.put("/k/empty".into(), Vec::new()).await.unwrap();
+        let written = self.ours.put("/k/ü".into(), vec![0, 255, 10]).await;
+        let theirs = self.theirs("kv/range", json!({"key": bytes("/k/ü")}));
+        assert_eq!(theirs["kvs"][0]["value"], bytes([0, 255, 10]));
+        assert_eq!(json!(written.unwrap()), header(&theirs));
+        let read = self.ours.read(false).await.unwrap();
+        assert_eq!(json!(read.header), header(&theirs));
         assert_eq!(self.same_range("/k", 0).await, 3);
         self.same_range("/k", 1).await;
-        self.same_error(self.ours.put(put("", b"", 0)).await, &["put", "", ""]);
+        let rejected = self.ours.put(Vec::new(), Vec::new()).await;
+        self.same_error(rejected, "kv/put", json!({}));
+
+        // This is more than tonic accepts by default.
+        for number in 0..5 {
+            self.their_put(&format!("/big/{number}"), &"x".repeat(1 << 20));
+        }
+        assert_eq!(self.same_range("/big", 0).await, 5);
     }
 
-    async fn transactions(&mut self) {
-        let ours = self.ours.clone();
-        let txn = async |target, condition, operation| {
-            let compare = vec![Compare {
-                result: 0,
-                target,
-                key: "/lock".into(),
-                union: Some(condition),
-            }];
-            let success = vec![RequestOp {
-                request: Some(operation),
-            }];
-            ours.txn(TxnRequest {
-                compare,
-                success,
-                failure: Vec::new(),
-            })
-            .await
-            .unwrap()
-            .succeeded
+    async fn transactions(&self) {
+        let txn = async |condition, operation| {
+            let txn = Txn::new().when([condition]).and_then([operation]);
+            self.ours.txn(txn).await.unwrap()
         };
-        let write = || Operation::Put(put("/lock", b"ours", 0));
-        let delete = || {
-            Operation::DeleteRange(DeleteRangeRequest {
-                key: "/lock".into(),
-                range_end: Vec::new(),
-            })
-        };
-        assert!(txn(1, CompareUnion::CreateRevision(0), write()).await);
-        assert_eq!(self.theirs(&["create", "/lock"]), false);
-        assert!(txn(3, CompareUnion::Value("ours".into()), delete()).await);
-        assert_eq!(self.theirs(&["create", "/lock"]), true);
-        assert!(!txn(1, CompareUnion::CreateRevision(0), write()).await);
-        assert!(!txn(3, CompareUnion::Value("ours".into()), delete()).await);
-        let revision = self.theirs(&["put", "/lock", "again"])["revision"]
-            .as_i64()
-            .unwrap();
-        assert!(!txn(2, CompareUnion::ModRevision(revision - 1), delete()).await);
-        assert!(txn(2, CompareUnion::ModRevision(revision), delete()).await);
+        let is_missing = || Compare::create_revision("/lock", CompareOp::Equal, 0);
+        let is_ours = || Compare::value("/lock", CompareOp::Equal, "ours");
+        let write = || TxnOp::put("/lock", "ours", None);
+        let delete = || TxnOp::delete("/lock", None);
+        assert!(txn(is_missing(), write()).await);
+        assert_eq!(self.same_range("/lock", 0).await, 1);
+        assert!(txn(is_ours(), delete()).await);
         assert_eq!(self.same_range("/lock", 0).await, 0);
+        self.their_put("/lock", "theirs");
+        assert!(!txn(is_missing(), write()).await);
+        assert!(!txn(is_ours(), delete()).await);
+        assert_eq!(self.ours.value("/lock").await.unwrap().unwrap(), b"theirs");
     }
 
-    async fn leases(&mut self) {
-        let lease = self
-            .ours
-            .lease_grant(Duration::from_secs(900))
-            .await
-            .unwrap();
-        let id = lease.to_string();
-        assert_eq!(self.theirs(&["lease-granted-ttl", &id]), 900);
-        assert_eq!(
-            self.ours.lease_keep_alive(lease).await.unwrap(),
-            self.theirs(&["lease-keep-alive", &id])
-        );
-        self.ours.put(put("/leased", b"", lease)).await.unwrap();
+    async fn leases(&self) {
+        let ttl = Duration::from_secs(900);
+        let lease = self.ours.lease_grant(ttl).await.unwrap();
+        let id = json!({"ID": lease.to_string()});
+        let theirs = self.theirs("lease/timetolive", id.clone());
+        assert_eq!(number(&theirs["grantedTTL"]), 900);
+        self.ours.lease_keep_alive(lease).await.unwrap();
+        let put = TxnOp::put("/leased", "", Some(PutOptions::new().with_lease(lease)));
+        self.ours.txn(Txn::new().and_then([put])).await.unwrap();
         assert_eq!(self.same_range("/leased", 0).await, 1);
         self.ours.lease_revoke(lease).await.unwrap();
         assert_eq!(self.same_range("/leased", 0).await, 0);
-        assert!(self.ours.lease_keep_alive(lease).await.unwrap() <= 0);
-        self.same_error(self.ours.lease_revoke(lease).await, &["lease-revoke", &id]);
+        let renewal = self.ours.lease_keep_alive(lease).await;
+        assert_eq!(message(renewal), "lease not found");
+        self.same_error(self.ours.lease_revoke(lease).await, "lease/revoke", id);
     }
 
-    async fn hashes(&mut self) {
-        self.theirs(&["compact", "3"]);
+    /// The gateway of etcd 3.4 has no path for HashKV.
+    async fn hashes(&self, cluster: &EtcdProcesses) {
+        self.ours.compact(3).await.unwrap();
+        self.ours.defragment().await.unwrap();
+        let etcdctl = |revision: i64| {
+            let flag = format!("--rev={revision}");
+            cluster
+                .etcdctl(0)
+                .args(["endpoint", "hashkv", "-wjson", &flag])
+        };
         for revision in [0, 5] {
             let ours = self.ours.hash_kv(revision).await.unwrap();
-            assert_eq!(
-                json!(ours),
-                self.theirs(&["hash-kv", &revision.to_string()])
-            );
+            let theirs: Value = etcdctl(revision).succeed().parse().unwrap();
+            assert_eq!(theirs[0]["HashKV"]["hash"], ours.hash);
+            assert_eq!(theirs[0]["HashKV"]["compact_revision"], 3);
+            assert_eq!(ours.compact_revision, 3);
         }
         for revision in [2, 9999] {
-            self.same_error(
-                self.ours.hash_kv(revision).await,
-                &["hash-kv", &revision.to_string()],
-            );
+            same_error_as_etcdctl(self.ours.hash_kv(revision).await, etcdctl(revision));
         }
     }
 
-    async fn snapshots(&mut self, binaries: EtcdBinaries) {
+    async fn snapshots(&self, cluster: &EtcdProcesses, binaries: EtcdBinaries) {
         let file = tempfile::NamedTempFile::new().unwrap();
         let path = file.path().to_str().unwrap();
         // From 3.5 on, each snapshot commits a transaction, so only the contents can be equal.
         let tool = binaries.etcdutl.unwrap_or(binaries.etcdctl);
         let contents = || Run::new(&tool).call(["snapshot", "status", "-wjson", path]);
         eventually(async || {
-            let theirs = (self.theirs(&["snapshot", path]), contents());
+            cluster.etcdctl(0).call(["snapshot", "save", path]);
+            let theirs = contents();
             let mut stream = self.ours.snapshot().await.unwrap();
-            let (mut bytes, mut remaining) = (Vec::new(), Vec::new());
+            let (mut bytes, mut total) = (Vec::new(), None);
             while let Some((blob, left)) = stream.next().await.unwrap() {
+                total.get_or_insert(blob.len() as u64 + left);
                 bytes.extend(blob);
-                remaining.push(left);
             }
             let (database, checksum) = bytes.split_at(bytes.len() - 32);
             assert_eq!(&Sha256::digest(database)[..], checksum);
+            assert_eq!(total, Some(database.len() as u64));
             std::fs::write(path, bytes).unwrap();
-            let ours = (json!(remaining), contents());
+            let ours = contents();
             (ours == theirs).then_some(()).ok_or((ours, theirs))
         })
         .await;
     }
 
-    async fn alarms(&mut self) {
-        let status = self.same_status().await;
+    async fn watches(&self) {
+        let revision = self.their_put("/watched", "value").cast_signed();
+        let mut watch = self.ours.watch_all(revision).await.unwrap();
+        let mut events = Vec::new();
+        while events.is_empty() {
+            events = watch.try_next().await.unwrap().unwrap().events;
+        }
+        let pair = events.remove(0).kv.unwrap();
+        assert_eq!(
+            (&pair.key[..], pair.mod_revision),
+            (&b"/watched"[..], revision)
+        );
+    }
+
+    async fn alarms(&self) {
+        let leader = self.ours.status().await.unwrap().leader;
         for kind in ["NOSPACE", "CORRUPT"] {
-            self.theirs(&["raise-alarm", kind, status["leader"].as_str().unwrap()]);
+            let raise =
+                json!({"action": "ACTIVATE", "memberID": leader.0.to_string(), "alarm": kind});
+            self.theirs("maintenance/alarm", raise);
             let alarms = self.ours.alarms().await.unwrap();
-            assert_eq!(json!(alarms), self.theirs(&["alarms"]));
-            assert!(
-                self.same_status().await["errors"]
-                    .to_string()
-                    .contains(kind)
-            );
-            self.same_error(self.ours.put(put("/k", b"", 0)).await, &["put", "/k", ""]);
+            assert_eq!(json!(alarms), json!([{"member_id": leader, "kind": kind}]));
+            lab::assert_contains(&self.same_status().await["errors"].to_string(), kind);
+            let rejected = self.ours.put("/k".into(), Vec::new()).await;
+            self.same_error(rejected, "kv/put", json!({"key": bytes("/k")}));
             assert_eq!(self.ours.disarm(alarms[0]).await.unwrap(), alarms);
-            assert_eq!(self.theirs(&["alarms"]), json!([]));
+            assert!(self.theirs("maintenance/alarm", json!({}))["alarms"].is_null());
         }
     }
 
-    async fn membership(&mut self, cluster: &mut EtcdProcesses) {
+    async fn membership(&self, cluster: &mut EtcdProcesses) {
         let first = self.ours.status().await.unwrap().leader;
         let url = cluster.prepare_member().unwrap();
         let (added, members) = self.ours.member_add(vec![url.clone()], true).await.unwrap();
-        let id = added.id.to_string();
+        let id = added.id.0.to_string();
         assert!(added.is_learner && members.contains(&added));
         self.same_members(&members).await;
         // An added member's id depends on its URL and the second, so repeating `url` can give either of two errors.
-        let taken = &members.iter().find(|it| it.id == first).unwrap().peer_urls[0];
-        self.same_error(
-            self.ours.member_add(vec![taken.clone()], true).await,
-            &["member-add", taken],
+        let taken = &members.iter().find(|it| it.id == first).unwrap().peer_urls;
+        let rejected = self.ours.member_add(taken.clone(), true).await;
+        let request = json!({"peerURLs": taken, "isLearner": true});
+        self.same_error(rejected, "cluster/member/add", request);
+        let rejected = self.ours.member_promote(added.id).await;
+        self.same_error(rejected, "cluster/member/promote", json!({"ID": id}));
+        let (rejected, transfer) = (
+            self.ours.move_leader(added.id).await,
+            "maintenance/transfer-leadership",
         );
-        self.same_error(
-            self.ours.member_promote(added.id).await,
-            &["member-promote", &id],
-        );
-        self.same_error(self.ours.move_leader(added.id).await, &["move-leader", &id]);
+        self.same_error(rejected, transfer, json!({"targetID": id}));
 
         cluster.join(1).unwrap();
-        let mut second = Self::connect(cluster, 1).await;
+        let second = Self::connect(cluster, 1).await;
         assert_eq!(second.same_status().await["is_learner"], true);
         // A learner serves only serializable reads, which shows that the flag is sent.
+        let theirs = second.theirs("kv/range", json!({"key": bytes("x"), "serializable": true}));
         assert_eq!(
             json!(second.ours.read(true).await.unwrap().header),
-            second.theirs(&["read", "serializable"])
+            header(&theirs)
         );
-        second.same_error(second.ours.read(false).await, &["read"]);
+        second.same_error(
+            second.ours.read(false).await,
+            "kv/range",
+            json!({"key": bytes("x")}),
+        );
 
         let members = eventually(async || self.ours.member_promote(added.id).await).await;
         assert!(members.iter().all(|member| !member.is_learner));
         self.same_members(&members).await;
         cluster.wait_healthy().unwrap();
         self.ours.move_leader(added.id).await.unwrap();
-        assert_eq!(self.same_status().await["leader"], id);
+        assert_eq!(self.same_status().await["leader"], added.id.to_string());
         cluster.wait_healthy().unwrap();
-        second.theirs(&["move-leader", &first.to_string()]);
+        second.theirs(transfer, json!({"targetID": first.0.to_string()}));
+        self.member_list_without_a_quorum(cluster).await;
         let members = eventually(async || self.ours.member_remove(added.id).await).await;
         assert_eq!(members.len(), 1);
         self.same_members(&members).await;
-        self.same_error(
-            self.ours.member_remove(MemberId(1)).await,
-            &["member-remove", "1"],
-        );
+        let rejected = self.ours.member_remove(MemberId(1)).await;
+        self.same_error(rejected, "cluster/member/remove", json!({"ID": "1"}));
     }
 
+    /// Only the linearizable list needs a quorum, which shows that its flag is sent. etcd 3.4 ignores the flag.
+    async fn member_list_without_a_quorum(&self, cluster: &EtcdProcesses) {
+        let ignores_flag = self
+            .ours
+            .status()
+            .await
+            .unwrap()
+            .version
+            .starts_with("3.4.");
+        cluster.signal(1, "STOP").unwrap();
+        self.ours.member_list(false).await.unwrap();
+        let impatient = self.ours.with_timeout(Duration::from_secs(2));
+        assert_eq!(impatient.member_list(true).await.is_ok(), ignores_flag);
+        cluster.signal(1, "CONT").unwrap();
+        cluster.wait_healthy().unwrap();
+    }
+
+    /// With authentication, the gateway rejects every client certificate that has a name.
     async fn authentication(&mut self, cluster: &EtcdProcesses) {
         for command in [
             "user add root:secret",
@@ -356,11 +444,31 @@ impl Clients {
         ] {
             cluster.etcdctl(0).call(command.split(' '));
         }
-        self.same_error(self.ours.read(false).await, &["read"]);
+        let get = || cluster.etcdctl(0).args(["get", "health"]);
+        same_error_as_etcdctl(self.ours.read(false).await, get());
         let rejected = self.ours.authenticate("root", "wrong").await;
-        self.same_error(rejected, &["authenticate", "root", "wrong"]);
+        same_error_as_etcdctl(rejected, get().arg("--user=root:wrong"));
+        let anonymous = self.ours.clone();
         self.ours.authenticate("root", "secret").await.unwrap();
-        self.theirs(&["authenticate", "root", "secret"]);
-        assert_eq!(self.same_range("/k", 0).await, 3);
+        assert!(anonymous.value("/lock").await.is_err());
+        for client in [&self.ours, &anonymous.with_token_of(&self.ours)] {
+            assert_eq!(client.value("/lock").await.unwrap().unwrap(), b"theirs");
+            assert_eq!(client.member_list(true).await.unwrap().1.len(), 1);
+            client.snapshot().await.unwrap().next().await.unwrap();
+        }
+    }
+
+    /// A lost connection must never look like an answer from etcd, because the call may have had its effect.
+    async fn closed_connection(&self, cluster: &mut EtcdProcesses) {
+        cluster.kill(0);
+        for _ in 0..3 {
+            let errors = [
+                self.ours.status().await.unwrap_err(),
+                self.ours.member_list(true).await.unwrap_err(),
+            ];
+            for error in errors {
+                assert!(matches!(error, EtcdError::Broken { .. }), "{error:?}");
+            }
+        }
     }
 }

@@ -4,7 +4,6 @@
 
 use std::time::{Duration, Instant};
 
-use lab::setup::ReferenceClient;
 use lab::{PATIENCE, ServiceLab, Style, Writers, eventually};
 use serde_json::Value;
 
@@ -79,14 +78,13 @@ impl Site {
     /// Measured through a member that has no fault.
     pub fn median_write(&self) -> Duration {
         let mut client =
-            ReferenceClient::connect(&self.lab.node(0).client_url(), &self.lab.client_files())
-                .unwrap();
+            lab::Connection::new(&self.lab.node(0).client_url(), &self.lab.client_files()).unwrap();
         let mut times = [(); 31].map(|()| {
             std::thread::sleep(Duration::from_millis(20));
             let start = Instant::now();
             client
-                .call(&["put", "/timed", "value"])
-                .map_or(Duration::MAX, |_| start.elapsed())
+                .put("/timed", "value")
+                .map_or(Duration::MAX, |()| start.elapsed())
         });
         times.sort();
         times[times.len() / 2]

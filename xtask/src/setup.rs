@@ -40,8 +40,6 @@ impl Setup {
         let api = setup::kubernetes(KubernetesBinary::ApiServer)?;
         printer.data(&format!("kube-apiserver: {}", api.display()));
         printer.data(&format!("kubectl: {}", setup::kubectl()?.display()));
-        let reference = setup::ReferenceClient::build()?;
-        printer.data(&format!("reference etcd client: {}", reference.display()));
         printer.data(&format!("promtool: {}", setup::promtool()?.display()));
         for suite in ["bookworm", "trixie", "sid"] {
             let engine = setup::docker_engine(suite)?;

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use serde_json::json;
+
+use crate::Gateway;
 use crate::error::{LabError, Result};
 use crate::lab_type::Lab;
-use crate::run::Run;
 
 impl Lab {
     /// Raises an alarm (`NOSPACE`, `CORRUPT`) of a member as etcd's own checks do, through its JSON gateway, asked
@@ -17,21 +19,12 @@ impl Lab {
         let id = &member
             .ok_or_else(|| LabError::value(format!("no member {name}")))?
             .id;
-        let body = format!(r#"{{"action":"ACTIVATE","memberID":"{id}","alarm":"{kind}"}}"#);
-        Run::new("curl")
-            .args(["--silent", "--show-error", "--fail-with-body"])
-            .args(["--data", &body])
-            .arg("--cacert")
-            .arg(self.ca())
-            .arg("--cert")
-            .arg(self.client_cert())
-            .arg("--key")
-            .arg(self.client_key())
-            .arg(format!(
-                "{}/v3/maintenance/alarm",
-                self.node(0).client_url()
-            ))
-            .ok()
-            .map(drop)
+        let gateway = Gateway {
+            url: self.node(0).client_url(),
+            tls: [self.ca(), self.client_cert(), self.client_key()],
+        };
+        let request = json!({"action": "ACTIVATE", "memberID": id.to_string(), "alarm": kind});
+        let response = gateway.call("maintenance/alarm", &request);
+        response.map(drop).map_err(LabError::value)
     }
 }

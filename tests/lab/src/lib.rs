@@ -54,7 +54,9 @@ mod writers;
 pub use built::built;
 pub use driver::*;
 pub use error::{LabError, Result};
-pub use etcd::{ContainerState, EtcdSpec, Image, Member, foreign_ca, initial_cluster};
+pub use etcd::{
+    Connection, ContainerState, EtcdSpec, Gateway, Image, Member, foreign_ca, initial_cluster,
+};
 pub use killer::Killer;
 pub use kubeadm::{KubeletEndpoint, pause_tar};
 pub use lab_type::Lab;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Writes numbered keys through the reference client while a test runs, as an API server would.
+//! Writes numbered keys while a test runs, as an API server would.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -10,8 +10,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use crate::error::Result;
-use crate::setup::ReferenceClient;
-use crate::{PATIENCE, Run, until};
+use crate::{Connection, PATIENCE, Run, until};
 
 /// etcd rejects writes at once while it transfers leadership, for at most one election timeout.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(1);
@@ -74,7 +73,7 @@ impl Writers {
         for lane in 0..lanes {
             let clients = urls
                 .iter()
-                .map(|url| ReferenceClient::connect(url, tls))
+                .map(|url| Connection::new(url, tls))
                 .collect::<Result<_>>()?;
             let shared = Arc::clone(&writers.shared);
             writers
@@ -117,14 +116,14 @@ impl Shared {
         self.written.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn write(&self, lane: usize, mut clients: Vec<ReferenceClient>, pause: Duration) {
+    fn write(&self, lane: usize, mut clients: Vec<Connection>, pause: Duration) {
         // Otherwise a key from an earlier run on the same cluster could hide a lost write.
         let run = time::OffsetDateTime::now_utc().unix_timestamp_nanos();
         let (start, mut last) = (Instant::now(), Instant::now());
         let mut member = lane % clients.len();
         for number in (0_u64..).take_while(|_| !self.stop.load(Ordering::SeqCst)) {
             let key = format!("/writer/{run}/{lane}/{number:06}");
-            if let Err(why) = clients[member].call(&["put", &key, &number.to_string()]) {
+            if let Err(why) = clients[member].put(&key, &number.to_string()) {
                 self.written().failed.push((start.elapsed(), why));
                 member = (member + 1) % clients.len();
                 thread::sleep(PAUSE_AFTER_FAILURE);

@@ -9,8 +9,7 @@ use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use cli::output::Printer;
-use etcd_api::wire::{Operation, PutRequest, RequestOp, TxnRequest};
-use etcd_api::{Dialer, Endpoint, EtcdClient};
+use etcd_api::{Dialer, Endpoint, EtcdClient, Txn, TxnOp};
 use lab::loopback::EtcdProcesses;
 use lab::setup::EtcdRelease;
 use tokio::runtime::Runtime;
@@ -217,19 +216,10 @@ async fn fill(cluster: &EtcdProcesses, megabytes: Range<u64>) -> Outcome<()> {
     for batch in megabytes {
         let puts = (batch * 1000..(batch + 1) * 1000).map(|n| {
             let key = format!("/registry/a.io/scans/ns-{}/scan-{n}", n % 50).into_bytes();
-            RequestOp {
-                request: Some(Operation::Put(PutRequest {
-                    key,
-                    value: value.clone().into_bytes(),
-                    lease: 0,
-                })),
-            }
+            TxnOp::put(key, value.clone(), None)
         });
         client
-            .txn(TxnRequest {
-                success: puts.collect(),
-                ..TxnRequest::default()
-            })
+            .txn(Txn::new().and_then(Vec::from_iter(puts)))
             .await?;
     }
     Ok(cluster.wait_healthy()?)
@@ -245,11 +235,7 @@ fn under_writes<T: Send>(
         let (work, mut times) = (scope.spawn(work), Vec::new());
         while times.is_empty() || !work.is_finished() {
             let began = Instant::now();
-            runtime.block_on(client.put(PutRequest {
-                key: b"/bench".to_vec(),
-                value: vec![0; 500],
-                lease: 0,
-            }))?;
+            runtime.block_on(client.put(b"/bench".to_vec(), vec![0; 500]))?;
             times.push(began.elapsed());
             std::thread::sleep(Duration::from_millis(10));
         }

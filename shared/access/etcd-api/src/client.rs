@@ -1,33 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The gRPC calls to one etcd member, each with a timeout.
+//! The calls of `etcd-client` on one of our own connections, each with a timeout and a classified error.
 
 use std::time::Duration;
 
-use futures_util::stream::{self, BoxStream};
+use etcd_client::proto::{PbMember, PbMemberListResponse, PbResponseHeader};
+use etcd_client::{
+    AlarmAction, AlarmOptions, AlarmType, Channel, Client, CompactionOptions, Error, GetOptions,
+    MemberAddOptions, SnapshotStreaming, Txn, WatchOptions,
+};
+use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use http::HeaderValue;
 use http::uri::PathAndQuery;
 use model::{
     Alarm, AlarmKind, ClusterId, HashKv, ListedMember, MemberId, ReadProbe, ResponseHeader, Status,
 };
 use tokio::time::timeout;
-use tonic::Request;
-use tonic::client::Grpc;
-use tonic::metadata::{Ascii, MetadataValue};
-use tonic::transport::Channel;
 use tonic_prost::ProstCodec;
+use tower::ServiceExt as _;
+use tower::util::BoxCloneSyncService;
 
 use super::dial::{Connection, Dialer};
-use super::{Endpoint, EtcdError, wire};
+use super::{Endpoint, EtcdError, RangeResponse, WatchResponse};
 
 /// The key that a read probe asks for; it need not exist. etcdctl's `endpoint health` asks the same.
 const PROBE_KEY: &[u8] = b"health";
-
-// Values of `AlarmType` and `AlarmAction` in etcd's rpc.proto.
-const ALARM_NONE: i32 = 0;
-const ALARM_NOSPACE: i32 = 1;
-const ALARM_CORRUPT: i32 = 2;
-const ACTION_DEACTIVATE: i32 = 2;
 
 /// A client for exactly one member. It never balances, forwards or retries a call.
 #[derive(Clone)]
@@ -35,7 +33,7 @@ pub struct EtcdClient {
     connection: Connection,
     call_timeout: Duration,
     max_response_bytes: usize,
-    token: Option<MetadataValue<Ascii>>,
+    token: Option<HeaderValue>,
 }
 
 impl EtcdClient {
@@ -91,13 +89,12 @@ impl EtcdClient {
 
     /// Logs in with a user and password; later calls carry the token.
     pub async fn authenticate(&mut self, name: &str, password: &str) -> Result<(), EtcdError> {
-        let request = wire::AuthenticateRequest {
-            name: name.to_owned(),
-            password: password.to_owned(),
+        let login = |client: Client| async move {
+            let mut auth = client.auth_client();
+            auth.authenticate(name.into(), password.into()).await
         };
-        let path = "/etcdserverpb.Auth/Authenticate";
-        match self.unary(path, "the login", request).await {
-            Ok(wire::AuthenticateResponse { token, .. }) => self.token = token.parse().ok(),
+        match self.call("the login", login).await {
+            Ok(response) => self.token = response.token().parse().ok(),
             // Authentication is disabled. Like etcdctl, continue without a login.
             Err(EtcdError::Server { message, .. }) if message.contains("is not enabled") => {}
             Err(error) => return Err(error),
@@ -106,8 +103,8 @@ impl EtcdClient {
     }
 
     pub async fn status(&self) -> Result<Status, EtcdError> {
-        let path = "/etcdserverpb.Maintenance/Status";
-        let response: wire::StatusResponse = self.unary(path, "status", wire::Empty {}).await?;
+        let status = |mut client: Client| async move { client.status().await };
+        let response = self.call("status", status).await?.0;
         Ok(Status {
             header: convert_header(response.header),
             version: response.version,
@@ -130,20 +127,13 @@ impl EtcdClient {
 
     /// Reads one key, linearizably (through the leader and a quorum) or from the member's own state.
     pub async fn read(&self, serializable: bool) -> Result<ReadProbe, EtcdError> {
-        let request = wire::RangeRequest {
-            key: PROBE_KEY.to_vec(),
-            serializable,
-            keys_only: true,
-            limit: 1,
-            ..Default::default()
-        };
-        let call = if serializable {
-            "a serializable read"
+        let options = GetOptions::new().with_keys_only().with_limit(1);
+        let (call, options) = if serializable {
+            ("a serializable read", options.with_serializable())
         } else {
-            "a linearizable read"
+            ("a linearizable read", options)
         };
-        let response: wire::RangeResponse =
-            self.unary("/etcdserverpb.KV/Range", call, request).await?;
+        let response = self.get(call, PROBE_KEY.into(), options).await?;
         Ok(ReadProbe {
             header: convert_header(response.header),
         })
@@ -151,21 +141,41 @@ impl EtcdClient {
 
     pub async fn range(
         &self,
-        request: wire::RangeRequest,
-    ) -> Result<wire::RangeResponse, EtcdError> {
-        self.unary("/etcdserverpb.KV/Range", "a read", request)
-            .await
+        key: impl Into<Vec<u8>>,
+        options: GetOptions,
+    ) -> Result<RangeResponse, EtcdError> {
+        self.get("a read", key.into(), options).await
     }
 
-    pub async fn txn(&self, request: wire::TxnRequest) -> Result<wire::TxnResponse, EtcdError> {
-        self.unary("/etcdserverpb.KV/Txn", "a transaction", request)
-            .await
+    /// Reads the value of one key, linearizably.
+    pub async fn value(&self, key: &str) -> Result<Option<Vec<u8>>, EtcdError> {
+        let mut response = self.range(key, GetOptions::new()).await?;
+        Ok(response.kvs.pop().map(|pair| pair.value))
     }
 
-    pub async fn put(&self, request: wire::PutRequest) -> Result<ResponseHeader, EtcdError> {
-        let path = "/etcdserverpb.KV/Put";
-        let response: wire::HeaderOnly = self.unary(path, "a write", request).await?;
-        Ok(convert_header(response.header))
+    async fn get(
+        &self,
+        call: &str,
+        key: Vec<u8>,
+        options: GetOptions,
+    ) -> Result<RangeResponse, EtcdError> {
+        let limit = self.max_response_bytes;
+        let get = |client: Client| async move {
+            let mut kv = client.kv_client().max_decoding_message_size(limit);
+            kv.get(key, Some(options)).await
+        };
+        Ok(self.call(call, get).await?.0)
+    }
+
+    /// Returns whether the conditions held.
+    pub async fn txn(&self, txn: Txn) -> Result<bool, EtcdError> {
+        let txn = |mut client: Client| async move { client.txn(txn).await };
+        Ok(self.call("a transaction", txn).await?.succeeded())
+    }
+
+    pub async fn put(&self, key: Vec<u8>, value: Vec<u8>) -> Result<ResponseHeader, EtcdError> {
+        let put = |mut client: Client| async move { client.put(key, value, None).await };
+        Ok(convert_header(self.call("a write", put).await?.0.header))
     }
 
     /// Lists the members. Servers before 3.5 ignore `linearizable` and answer from their local state.
@@ -173,12 +183,18 @@ impl EtcdClient {
         &self,
         linearizable: bool,
     ) -> Result<(ResponseHeader, Vec<ListedMember>), EtcdError> {
-        let request = wire::MemberListRequest { linearizable };
-        let path = "/etcdserverpb.Cluster/MemberList";
-        let response: wire::MemberListResponse =
-            self.unary(path, "the member list", request).await?;
-        let members = response.members.into_iter().map(convert_member).collect();
-        Ok((convert_header(response.header), members))
+        let list = |mut client: Client| async move {
+            if linearizable {
+                linearizable_member_list(self.channel()).await
+            } else {
+                Ok(client.member_list().await?.0)
+            }
+        };
+        let response = self.call("the member list", list).await?;
+        Ok((
+            convert_header(response.header),
+            convert_members(response.members),
+        ))
     }
 
     /// Adds a member, and returns it with the new member list.
@@ -187,75 +203,70 @@ impl EtcdClient {
         peer_urls: Vec<String>,
         is_learner: bool,
     ) -> Result<(ListedMember, Vec<ListedMember>), EtcdError> {
-        let request = wire::MemberAddRequest {
-            peer_urls,
-            is_learner,
-        };
-        let path = "/etcdserverpb.Cluster/MemberAdd";
-        let response: wire::MemberAddResponse = self.unary(path, "member add", request).await?;
-        let members = response.members.into_iter().map(convert_member).collect();
-        Ok((convert_member(response.member.unwrap_or_default()), members))
+        let options = is_learner.then(|| MemberAddOptions::new().with_is_learner());
+        let add = |mut client: Client| async move { client.member_add(peer_urls, options).await };
+        let response = self.call("member add", add).await?.0;
+        Ok((
+            convert_member(response.member.unwrap_or_default()),
+            convert_members(response.members),
+        ))
     }
 
     /// Removes a member, and returns the new member list.
     pub async fn member_remove(&self, id: MemberId) -> Result<Vec<ListedMember>, EtcdError> {
-        let request = wire::MemberIdRequest { id: id.0 };
-        let path = "/etcdserverpb.Cluster/MemberRemove";
-        let response: wire::MemberListResponse = self.unary(path, "member remove", request).await?;
-        Ok(response.members.into_iter().map(convert_member).collect())
+        let remove = |mut client: Client| async move { client.member_remove(id.0).await };
+        let response = self.call("member remove", remove).await?.0;
+        Ok(convert_members(response.members))
     }
 
     /// Promotes a learner. Call the leader: with auth enabled, followers refuse before 3.5.28 and 3.6.6.
     pub async fn member_promote(&self, id: MemberId) -> Result<Vec<ListedMember>, EtcdError> {
-        let request = wire::MemberIdRequest { id: id.0 };
-        let path = "/etcdserverpb.Cluster/MemberPromote";
-        let response: wire::MemberListResponse =
-            self.unary(path, "member promote", request).await?;
-        Ok(response.members.into_iter().map(convert_member).collect())
+        let promote = |mut client: Client| async move { client.member_promote(id.0).await };
+        let response = self.call("member promote", promote).await?.0;
+        Ok(convert_members(response.members))
     }
 
     pub async fn alarms(&self) -> Result<Vec<Alarm>, EtcdError> {
-        self.alarm(wire::AlarmRequest::default(), "the alarm list")
-            .await
+        let all = Alarm::new(MemberId(0), AlarmKind::Other);
+        self.alarm("the alarm list", AlarmAction::Get, all).await
     }
 
     pub async fn disarm(&self, alarm: Alarm) -> Result<Vec<Alarm>, EtcdError> {
-        let kind = match alarm.kind {
-            AlarmKind::NoSpace => ALARM_NOSPACE,
-            AlarmKind::Corrupt => ALARM_CORRUPT,
-            AlarmKind::Other => ALARM_NONE,
-        };
-        let request = wire::AlarmRequest {
-            action: ACTION_DEACTIVATE,
-            member_id: alarm.member_id.0,
-            alarm: kind,
-        };
-        self.alarm(request, "alarm disarm").await
+        self.alarm("alarm disarm", AlarmAction::Deactivate, alarm)
+            .await
     }
 
     async fn alarm(
         &self,
-        request: wire::AlarmRequest,
         call: &str,
+        action: AlarmAction,
+        alarm: Alarm,
     ) -> Result<Vec<Alarm>, EtcdError> {
-        let path = "/etcdserverpb.Maintenance/Alarm";
-        let response: wire::AlarmResponse = self.unary(path, call, request).await?;
-        let kind = |number| match number {
-            ALARM_NOSPACE => AlarmKind::NoSpace,
-            ALARM_CORRUPT => AlarmKind::Corrupt,
-            _ => AlarmKind::Other,
+        let kind = match alarm.kind {
+            AlarmKind::NoSpace => AlarmType::Nospace,
+            AlarmKind::Corrupt => AlarmType::Corrupt,
+            AlarmKind::Other => AlarmType::None,
         };
-        let alarms = response
-            .alarms
-            .iter()
-            .map(|a| Alarm::new(MemberId(a.member_id), kind(a.alarm)));
+        let mut options = AlarmOptions::new();
+        options.with_member(alarm.member_id.0);
+        let request =
+            |mut client: Client| async move { client.alarm(action, kind, Some(options)).await };
+        // The crate's `alarms()` casts each number to its enum, which is unsound for a kind that it does not know.
+        let alarms = self.call(call, request).await?.0.alarms;
+        let alarms = alarms.iter().map(|it| {
+            let kind = match it.alarm() {
+                AlarmType::Nospace => AlarmKind::NoSpace,
+                AlarmType::Corrupt => AlarmKind::Corrupt,
+                AlarmType::None => AlarmKind::Other,
+            };
+            Alarm::new(MemberId(it.member_id), kind)
+        });
         Ok(alarms.collect())
     }
 
     pub async fn hash_kv(&self, revision: i64) -> Result<HashKv, EtcdError> {
-        let request = wire::HashKvRequest { revision };
-        let path = "/etcdserverpb.Maintenance/HashKV";
-        let response: wire::HashKvResponse = self.unary(path, "HashKV", request).await?;
+        let hash = |mut client: Client| async move { client.hash_kv(revision).await };
+        let response = self.call("HashKV", hash).await?.0;
         Ok(HashKv {
             header: convert_header(response.header),
             revision,
@@ -266,179 +277,130 @@ impl EtcdClient {
 
     /// Compacts the history, and returns when the old revisions have been removed from the database.
     pub async fn compact(&self, revision: i64) -> Result<(), EtcdError> {
-        let request = wire::CompactionRequest {
-            revision,
-            physical: true,
-        };
-        self.unary("/etcdserverpb.KV/Compact", "compact", request)
-            .await
+        let options = Some(CompactionOptions::new().with_physical());
+        let compact = |mut client: Client| async move { client.compact(revision, options).await };
+        self.call("compact", compact).await.map(drop)
     }
 
     pub async fn defragment(&self) -> Result<(), EtcdError> {
-        self.unary("/etcdserverpb.Maintenance/Defragment", "defragment", ())
-            .await
+        let defragment = |mut client: Client| async move { client.defragment().await };
+        self.call("defragment", defragment).await.map(drop)
     }
 
     /// Transfers the leadership. It must be called on the leader.
     pub async fn move_leader(&self, target: MemberId) -> Result<(), EtcdError> {
-        let request = wire::MoveLeaderRequest {
-            target_id: target.0,
-        };
-        let path = "/etcdserverpb.Maintenance/MoveLeader";
-        let _: wire::HeaderOnly = self.unary(path, "move leader", request).await?;
-        Ok(())
+        let transfer = |mut client: Client| async move { client.move_leader(target.0).await };
+        self.call("move leader", transfer).await.map(drop)
     }
 
     /// Grants a lease and returns its id.
     pub async fn lease_grant(&self, ttl: Duration) -> Result<i64, EtcdError> {
-        let request = wire::LeaseGrantRequest {
-            ttl_seconds: ttl.as_secs().try_into().unwrap_or(i64::MAX),
-            // The server chooses the id.
-            id: 0,
-        };
-        let path = "/etcdserverpb.Lease/LeaseGrant";
-        let response: wire::LeaseResponse = self.unary(path, "lease grant", request).await?;
-        Ok(response.id)
+        let seconds = ttl.as_secs().try_into().unwrap_or(i64::MAX);
+        let grant = |mut client: Client| async move { client.lease_grant(seconds, None).await };
+        Ok(self.call("lease grant", grant).await?.id())
     }
 
-    /// Renews a lease once and returns its remaining seconds, which are 0 or less if it has expired.
-    pub async fn lease_keep_alive(&self, id: i64) -> Result<i64, EtcdError> {
-        let call = "lease keep-alive";
-        let request = self.request(stream::iter([wire::LeaseIdRequest { id }]));
-        let codec: ProstCodec<wire::LeaseIdRequest, wire::LeaseResponse> = ProstCodec::default();
-        let path = PathAndQuery::from_static("/etcdserverpb.Lease/LeaseKeepAlive");
-        let work = async {
-            let mut grpc = self.ready_grpc(call).await?;
-            let failed = |status: tonic::Status| self.status_error(call, &status);
-            let opened = grpc.streaming(request, path, codec).await.map_err(failed)?;
-            let response = opened.into_inner().message().await.map_err(failed)?;
-            Ok(response.map_or(0, |lease| lease.ttl_seconds))
-        };
-        self.send(call, work).await
+    /// Renews a lease once. That fails if it has expired.
+    pub async fn lease_keep_alive(&self, id: i64) -> Result<(), EtcdError> {
+        let renew = |mut client: Client| async move { client.lease_keep_alive(id).await };
+        self.call("lease keep-alive", renew).await.map(drop)
     }
 
     pub async fn lease_revoke(&self, id: i64) -> Result<(), EtcdError> {
-        let request = wire::LeaseIdRequest { id };
-        let path = "/etcdserverpb.Lease/LeaseRevoke";
-        let _: wire::HeaderOnly = self.unary(path, "lease revoke", request).await?;
-        Ok(())
+        let revoke = |mut client: Client| async move { client.lease_revoke(id).await };
+        self.call("lease revoke", revoke).await.map(drop)
     }
 
     /// Watches every key until the stream is dropped.
     pub async fn watch_all(
         &self,
         start_revision: i64,
-    ) -> Result<BoxStream<'static, Result<wire::WatchResponse, EtcdError>>, EtcdError> {
-        let call = "a watch";
-        let create = Some(wire::WatchCreateRequest {
-            // In etcd's API, a zero byte at both ends selects all keys.
-            key: vec![0],
-            range_end: vec![0],
-            start_revision,
-            fragment: true,
-        });
-        // etcd keeps sending events after this stream of one request has ended.
-        let request = self.request(stream::iter([wire::WatchRequest { create }]));
-        let codec: ProstCodec<wire::WatchRequest, wire::WatchResponse> = ProstCodec::default();
-        let client = self.clone();
-        let path = PathAndQuery::from_static("/etcdserverpb.Watch/Watch");
-        let work = async {
-            let mut grpc = self.ready_grpc(call).await?;
-            grpc.streaming(request, path, codec)
-                .await
-                .map_err(|status| self.status_error(call, &status))
+    ) -> Result<BoxStream<'static, Result<WatchResponse, EtcdError>>, EtcdError> {
+        let (call, limit, this) = ("a watch", self.max_response_bytes, self.clone());
+        let options = WatchOptions::new()
+            .with_all_keys()
+            .with_start_revision(start_revision)
+            .with_fragment();
+        let watch = |client: Client| async move {
+            let mut watcher = client.watch_client().max_decoding_message_size(limit);
+            watcher.watch("", Some(options)).await
         };
-        let response = self.send(call, work).await?;
-        Ok(response
-            .into_inner()
-            .map_err(move |status| client.status_error(call, &status))
+        let responses = self.call(call, watch).await?.map_ok(|response| response.0);
+        Ok(responses
+            .map_err(move |error| this.classify(call, error))
             .boxed())
     }
 
     /// Starts streaming a snapshot. The call timeout applies to each message.
     pub async fn snapshot(&self) -> Result<SnapshotStream, EtcdError> {
-        let call = "snapshot";
-        let codec: ProstCodec<wire::Empty, wire::SnapshotResponse> = ProstCodec::default();
-        let path = PathAndQuery::from_static("/etcdserverpb.Maintenance/Snapshot");
-        let request = self.request(wire::Empty {});
-        let work = async {
-            let mut grpc = self.ready_grpc(call).await?;
-            let response = grpc
-                .server_streaming(request, path, codec)
-                .await
-                .map_err(|status| self.status_error(call, &status))?;
-            Ok(SnapshotStream {
-                client: self.clone(),
-                stream: response.into_inner(),
-            })
-        };
-        self.send(call, work).await
-    }
-
-    /// Runs and logs a call, within the call timeout.
-    fn send<T>(
-        &self,
-        call: &str,
-        work: impl Future<Output = Result<T, EtcdError>>,
-    ) -> impl Future<Output = Result<T, EtcdError>> {
-        base::log::timed(format!("etcd {}: {call}", self.endpoint()), async move {
-            let result = timeout(self.call_timeout, work).await;
-            result.map_err(|_| self.timeout_error(call))?
+        let snapshot = |mut client: Client| async move { client.snapshot().await };
+        Ok(SnapshotStream {
+            client: self.clone(),
+            stream: self.call("snapshot", snapshot).await?,
         })
     }
 
-    /// Converts the status of a failed call, preferring the connection's own error.
-    fn status_error(&self, call: &str, status: &tonic::Status) -> EtcdError {
-        let endpoint = self.connection.endpoint.to_string();
-        EtcdError::from_status(&endpoint, call, status, self.connection.first_error())
+    /// Runs and logs a call, within the call timeout. `call` names it in error messages.
+    async fn call<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        call: &str,
+        work: impl FnOnce(Client) -> F,
+    ) -> Result<T, EtcdError> {
+        // A `Client` takes kilobytes, which would otherwise be part of every caller's future.
+        let work =
+            Box::pin(async { work(Client::from_channel(self.channel(), None).await?).await });
+        let label = format!("etcd {}: {call}", self.endpoint());
+        base::log::timed(label, self.within_timeout(call, work)).await
     }
 
-    fn timeout_error(&self, call: &str) -> EtcdError {
-        EtcdError::NoAnswer {
-            endpoint: self.connection.endpoint.to_string(),
-            call: call.to_owned(),
-            timeout: self.call_timeout,
+    async fn within_timeout<T>(
+        &self,
+        call: &str,
+        work: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, EtcdError> {
+        match timeout(self.call_timeout, work).await {
+            Ok(result) => result.map_err(|error| self.classify(call, error)),
+            Err(_) => Err(EtcdError::NoAnswer {
+                endpoint: self.endpoint().to_string(),
+                call: call.to_owned(),
+                timeout: self.call_timeout,
+            }),
         }
     }
 
-    /// Waits until the connection can take another request.
-    async fn ready_grpc(&self, call: &str) -> Result<Grpc<Channel>, EtcdError> {
-        let mut grpc = Grpc::new(self.connection.channel.clone());
-        grpc.ready().await.map_err(|_| {
-            let closed = EtcdError::broken(self.endpoint(), call, "the connection is closed");
-            self.connection.first_error().unwrap_or(closed)
-        })?;
-        Ok(grpc.max_decoding_message_size(self.max_response_bytes))
-    }
-
-    fn request<T>(&self, message: T) -> Request<T> {
-        let mut request = Request::new(message);
-        if let Some(token) = &self.token {
-            request.metadata_mut().insert("token", token.clone());
-        }
-        request
-    }
-
-    /// Sends one request to the gRPC method `path`. `call` names the request in error messages.
-    async fn unary<Q, A>(&self, path: &'static str, call: &str, message: Q) -> Result<A, EtcdError>
-    where
-        Q: prost::Message + 'static,
-        A: prost::Message + Default + 'static,
-    {
-        let codec: ProstCodec<Q, A> = ProstCodec::default();
-        let request = self.request(message);
-        let work = async {
-            let mut grpc = self.ready_grpc(call).await?;
-            grpc.unary(request, PathAndQuery::from_static(path), codec)
-                .await
-                .map(tonic::Response::into_inner)
-                .map_err(|status| self.status_error(call, &status))
+    /// Adds the token itself, because `etcd-client` cannot take that of an earlier login.
+    fn channel(&self) -> Channel {
+        let token = self.token.clone();
+        let add_token = move |mut request: http::Request<tonic::body::Body>| {
+            if let Some(token) = &token {
+                request.headers_mut().insert("token", token.clone());
+            }
+            request
         };
-        self.send(call, work).await
+        let channel = self.connection.channel.clone().map_request(add_token);
+        Channel::Custom(BoxCloneSyncService::new(channel.map_err(Into::into)))
+    }
+
+    /// Prefers the connection's own error, which HTTP/2 hides behind a generic status.
+    fn classify(&self, call: &str, error: Error) -> EtcdError {
+        let recorded = self.connection.first_error();
+        recorded.unwrap_or_else(|| EtcdError::from_call(&self.endpoint().to_string(), call, error))
     }
 }
 
-fn convert_header(header: Option<wire::Header>) -> ResponseHeader {
+/// `etcd-client` can only ask for the member's local list.
+async fn linearizable_member_list(channel: Channel) -> Result<PbMemberListResponse, Error> {
+    let path = PathAndQuery::from_static("/etcdserverpb.Cluster/MemberList");
+    let mut grpc = tonic::client::Grpc::new(channel);
+    grpc.ready()
+        .await
+        .map_err(|error| Error::Internal(error.to_string()))?;
+    // prost encodes a bool as field 1 of a message, which is `linearizable` in this request.
+    let response = grpc.unary(tonic::Request::new(true), path, ProstCodec::default());
+    Ok(response.await?.into_inner())
+}
+
+fn convert_header(header: Option<PbResponseHeader>) -> ResponseHeader {
     let header = header.unwrap_or_default();
     ResponseHeader {
         cluster_id: ClusterId(header.cluster_id),
@@ -448,13 +410,17 @@ fn convert_header(header: Option<wire::Header>) -> ResponseHeader {
     }
 }
 
-fn convert_member(m: wire::Member) -> ListedMember {
+fn convert_members(members: Vec<PbMember>) -> Vec<ListedMember> {
+    members.into_iter().map(convert_member).collect()
+}
+
+fn convert_member(member: PbMember) -> ListedMember {
     ListedMember {
-        id: MemberId(m.id),
-        name: m.name,
-        peer_urls: m.peer_urls,
-        client_urls: m.client_urls,
-        is_learner: m.is_learner,
+        id: MemberId(member.id),
+        name: member.name,
+        peer_urls: member.peer_ur_ls,
+        client_urls: member.client_ur_ls,
+        is_learner: member.is_learner,
     }
 }
 
@@ -462,16 +428,15 @@ fn convert_member(m: wire::Member) -> ListedMember {
 /// server/etcdserver/api/v3rpc/maintenance.go, Snapshot).
 pub struct SnapshotStream {
     client: EtcdClient,
-    stream: tonic::Streaming<wire::SnapshotResponse>,
+    stream: SnapshotStreaming,
 }
 
 impl SnapshotStream {
     /// Returns the next chunk and the number of bytes that remain, or `None` at the end.
     pub async fn next(&mut self) -> Result<Option<(Vec<u8>, u64)>, EtcdError> {
-        let message = timeout(self.client.call_timeout, self.stream.message())
-            .await
-            .map_err(|_| self.client.timeout_error("snapshot"))?
-            .map_err(|status| self.client.status_error("snapshot", &status))?;
-        Ok(message.map(|m| (m.blob, m.remaining_bytes)))
+        let message = self
+            .client
+            .within_timeout("snapshot", self.stream.message());
+        Ok(message.await?.map(|it| (it.0.blob, it.0.remaining_bytes)))
     }
 }

@@ -161,17 +161,25 @@ impl EtcdError {
         }
     }
 
-    /// Classifies a gRPC status. `first_error`, the connection's first read error, takes precedence
-    /// because HTTP/2 hides it behind a generic status.
-    pub(crate) fn from_status(
-        endpoint: &str,
-        call: &str,
-        status: &tonic::Status,
-        first_error: Option<Self>,
-    ) -> Self {
-        if let Some(first_error) = first_error {
-            return first_error;
+    pub(crate) fn from_call(endpoint: &str, call: &str, error: etcd_client::Error) -> Self {
+        match error {
+            // tonic's generated code reports a closed channel in this way.
+            etcd_client::Error::GRpcStatus(status)
+                if !status.message().starts_with("Service was not ready") =>
+            {
+                Self::from_status(endpoint, call, &status)
+            }
+            etcd_client::Error::LeaseKeepAliveError(message) => Self::Server {
+                endpoint: endpoint.to_owned(),
+                call: call.to_owned(),
+                kind: ProbeErrorKind::Server,
+                message,
+            },
+            _ => Self::broken(endpoint, call, "the connection is closed"),
         }
+    }
+
+    fn from_status(endpoint: &str, call: &str, status: &tonic::Status) -> Self {
         if let Some(io) = io_cause(status) {
             return Self::from_stream(endpoint, call, io);
         }

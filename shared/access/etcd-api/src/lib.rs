@@ -2,8 +2,8 @@
 
 //! A client for etcd's gRPC and HTTP APIs, and functions that interpret a server's configuration.
 //!
-//! The messages are declared here instead of generated, so the build needs no `protoc`. The client also
-//! supports a linearizable member list, dials each member separately and returns typed errors.
+//! The gRPC calls are those of `etcd-client`. This crate dials each member separately, also through a tunnel,
+//! and classifies the errors.
 
 mod certificate;
 mod client;
@@ -17,7 +17,6 @@ mod metrics;
 mod silent_ports;
 mod status_alarms;
 mod tls_probe;
-pub mod wire;
 
 /// For implementations of [`StreamFactory`].
 pub use async_trait::async_trait;
@@ -26,6 +25,10 @@ pub use client::{EtcdClient, SnapshotStream};
 pub use dial::{Connection, Dialer, Stream, StreamFactory, Tcp};
 pub use endpoint::{Endpoint, is_loopback_or_wildcard};
 pub use error::EtcdError;
+pub use etcd_client::proto::{
+    PbKeyValue as KeyValue, PbRangeResponse as RangeResponse, PbWatchResponse as WatchResponse,
+};
+pub use etcd_client::{Compare, CompareOp, GetOptions, PutOptions, Txn, TxnOp};
 pub use http::{HttpConnection, HttpPage};
 pub use metrics::parse as parse_metrics;
 pub use silent_ports::SilentPorts;

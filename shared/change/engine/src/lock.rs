@@ -5,11 +5,7 @@
 
 use std::time::Duration;
 
-use etcd_api::wire::{
-    Compare, CompareUnion, DeleteRangeRequest, Operation, PutRequest, RangeRequest, RequestOp,
-    TxnRequest,
-};
-use etcd_api::{EtcdClient, EtcdError};
+use etcd_api::{Compare, CompareOp, EtcdClient, EtcdError, PutOptions, Txn, TxnOp};
 use member_manager::view::LockHolder;
 
 pub const KEY: &str = model::LOCK_KEY;
@@ -17,23 +13,9 @@ pub const KEY: &str = model::LOCK_KEY;
 /// How long the lock outlives a process that was killed.
 pub(crate) const TIME_TO_LIVE: Duration = Duration::from_secs(30);
 
-// Values of `CompareResult` and `CompareTarget` in etcd's rpc.proto.
-const RESULT_EQUAL: i32 = 0;
-const TARGET_CREATE_REVISION: i32 = 1;
-const TARGET_VALUE: i32 = 3;
-
 /// Reads the holder with a linearizable read.
 pub async fn holder(client: &EtcdClient) -> Result<Option<LockHolder>, EtcdError> {
-    Ok(read_value(client).await?.map(|value| parse_holder(&value)))
-}
-
-async fn read_value(client: &EtcdClient) -> Result<Option<Vec<u8>>, EtcdError> {
-    let request = RangeRequest {
-        key: KEY.as_bytes().to_vec(),
-        ..RangeRequest::default()
-    };
-    let answer = client.range(request).await?;
-    Ok(answer.kvs.into_iter().next().map(|pair| pair.value))
+    Ok(client.value(KEY).await?.map(|value| parse_holder(&value)))
 }
 
 /// Parses the key's value. A value that cannot be parsed still counts as a lock.
@@ -62,17 +44,14 @@ pub async fn take(
     holder: &LockHolder,
     exited_tokens: &[String],
 ) -> Result<Attempt, EtcdError> {
-    let stored_value = read_value(client).await?;
+    let stored_value = client.value(KEY).await?;
     if let Some(blocker) = find_blocker(stored_value.as_deref(), holder, exited_tokens) {
         return Ok(Attempt::HeldBy(blocker));
     }
     let lease = client.lease_grant(TIME_TO_LIVE).await?;
-    let put = Operation::Put(PutRequest {
-        key: KEY.as_bytes().to_vec(),
-        value: serde_json::to_vec(holder).unwrap_or_default(),
-        lease,
-    });
-    if client.txn(if_unchanged(stored_value, put)).await?.succeeded {
+    let value = serde_json::to_vec(holder).unwrap_or_default();
+    let put = TxnOp::put(KEY, value, Some(PutOptions::new().with_lease(lease)));
+    if client.txn(if_unchanged(stored_value, put)).await? {
         return Ok(Attempt::Taken { lease });
     }
     client.lease_revoke(lease).await?;
@@ -101,39 +80,25 @@ pub async fn release(
     client: &EtcdClient,
     is_ours: impl Fn(&LockHolder) -> bool,
 ) -> Result<(), EtcdError> {
-    let Some(value) = read_value(client).await? else {
+    let Some(value) = client.value(KEY).await? else {
         return Ok(());
     };
     if !is_ours(&parse_holder(&value)) {
         return Ok(());
     }
-    let delete = Operation::DeleteRange(DeleteRangeRequest {
-        key: KEY.as_bytes().to_vec(),
-        range_end: Vec::new(),
-    });
+    let delete = TxnOp::delete(KEY, None);
     client.txn(if_unchanged(Some(value), delete)).await?;
     Ok(())
 }
 
 /// Builds a transaction that applies `operation` only if the key is still as it was read.
-fn if_unchanged(stored_value: Option<Vec<u8>>, operation: Operation) -> TxnRequest {
-    let (target, union) = match stored_value {
+fn if_unchanged(stored_value: Option<Vec<u8>>, operation: TxnOp) -> Txn {
+    let condition = match stored_value {
         // A missing key has create revision 0.
-        None => (TARGET_CREATE_REVISION, CompareUnion::CreateRevision(0)),
-        Some(value) => (TARGET_VALUE, CompareUnion::Value(value)),
+        None => Compare::create_revision(KEY, CompareOp::Equal, 0),
+        Some(value) => Compare::value(KEY, CompareOp::Equal, value),
     };
-    TxnRequest {
-        compare: vec![Compare {
-            result: RESULT_EQUAL,
-            target,
-            key: KEY.as_bytes().to_vec(),
-            union: Some(union),
-        }],
-        success: vec![RequestOp {
-            request: Some(operation),
-        }],
-        failure: Vec::new(),
-    }
+    Txn::new().when([condition]).and_then([operation])
 }
 
 /// Whether an error says that an alarm forbids every write.

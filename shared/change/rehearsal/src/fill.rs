@@ -7,7 +7,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use base::error::ShownError;
-use etcd_api::{EtcdClient, EtcdError, wire};
+use etcd_api::{EtcdClient, EtcdError, GetOptions, Txn, TxnOp};
 
 /// Enough keys to give bbolt's "key" bucket a branch page, which the `damage` module corrupts.
 const KEY_COUNT: usize = 1000;
@@ -20,18 +20,9 @@ const PREFIX: &str = "kubectl-etcd.io/rehearsal/";
 pub async fn fill(client: &EtcdClient) -> Result<(), EtcdError> {
     let keys: Vec<usize> = (0..KEY_COUNT).collect();
     for batch in keys.chunks(KEYS_PER_TRANSACTION) {
-        let put = |number: &usize| wire::RequestOp {
-            request: Some(wire::Operation::Put(wire::PutRequest {
-                key: key(*number),
-                value: vec![b'r'; VALUE_BYTES],
-                lease: 0,
-            })),
-        };
-        let request = wire::TxnRequest {
-            success: batch.iter().map(put).collect(),
-            ..wire::TxnRequest::default()
-        };
-        client.txn(request).await?;
+        let put = |number: &usize| TxnOp::put(key(*number), [b'r'; VALUE_BYTES], None);
+        let puts = Vec::from_iter(batch.iter().map(put));
+        client.txn(Txn::new().and_then(puts)).await?;
     }
     Ok(())
 }
@@ -47,11 +38,7 @@ pub(crate) async fn keep_writing(
 ) -> Infallible {
     loop {
         let key = key(KEY_COUNT + acknowledged.len());
-        let request = wire::PutRequest {
-            key: key.clone(),
-            ..Default::default()
-        };
-        if client.put(request).await.is_ok() {
+        if client.put(key.clone(), Vec::new()).await.is_ok() {
             acknowledged.push(key);
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
@@ -60,14 +47,8 @@ pub(crate) async fn keep_writing(
 
 /// Checks that the keys of [`fill`] and [`keep_writing`] exist, and returns their number.
 pub async fn verify(client: &EtcdClient, acknowledged: &[Vec<u8>]) -> Result<usize, ShownError> {
-    let request = wire::RangeRequest {
-        key: PREFIX.into(),
-        // `~` sorts after every digit, so the range holds all the numbered keys.
-        range_end: format!("{PREFIX}~").into(),
-        keys_only: true,
-        ..Default::default()
-    };
-    let response = client.range(request).await?;
+    let options = GetOptions::new().with_prefix().with_keys_only();
+    let response = client.range(PREFIX, options).await?;
     let stored_keys: BTreeSet<_> = response.kvs.into_iter().map(|pair| pair.key).collect();
     let expected = (0..KEY_COUNT).map(key).chain(acknowledged.iter().cloned());
     match expected.filter(|key| !stored_keys.contains(key)).count() {

@@ -3,7 +3,9 @@
 //! The etcd cluster: one container per member, run exactly as RKE1 runs it.
 
 mod client;
+mod connection;
 mod container;
+mod gateway;
 mod golden;
 mod image;
 mod pki;
@@ -11,7 +13,9 @@ mod seed;
 mod spec;
 
 pub use client::Member;
+pub use connection::Connection;
 pub use container::{ContainerState, initial_cluster};
+pub use gateway::Gateway;
 pub use pki::foreign_ca;
 pub use spec::{EtcdSpec, Image};
 

@@ -14,7 +14,6 @@ mod etcd;
 mod kubernetes;
 mod packages;
 mod pypi;
-mod reference_client;
 mod releases;
 mod say;
 
@@ -28,6 +27,5 @@ pub use etcd::{EtcdBinaries, EtcdRelease};
 pub use kubernetes::{KubernetesBinary, kubectl, kubernetes};
 pub(crate) use packages::ensure_node_tools;
 pub use packages::{Tool, check_privileges, ensure_mingw, ensure_tools};
-pub use reference_client::ReferenceClient;
 pub use releases::released_plugin;
 pub use say::say;

@@ -35,7 +35,7 @@ pub(super) enum DataLocation {
     },
     /// In a container that is reached through its Docker engine.
     Container {
-        engine: Engine,
+        engine: Box<Engine>,
         id: String,
         /// The path inside the container.
         data_dir: String,
@@ -99,7 +99,7 @@ pub(super) async fn find(
         }
     }
     Some(DataLocation::Container {
-        engine,
+        engine: Box::new(engine),
         id,
         data_dir,
     })

@@ -12,8 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use base::error::ShownError;
-use etcd_api::EtcdClient;
-use etcd_api::wire::{KeyValue, RangeRequest};
+use etcd_api::{EtcdClient, GetOptions, KeyValue};
 use futures_util::future::join_all;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use prost::Message;
@@ -217,14 +216,12 @@ async fn mean_value_bytes(client: &EtcdClient, run: &[Key]) -> Result<u64, Shown
     let Some((first, last)) = run.first().zip(run.last()) else {
         return Ok(0);
     };
-    let request = RangeRequest {
-        key: first.pair.key.to_vec(),
-        range_end: after(last),
-        limit: run.len() as i64,
-        serializable: true,
-        ..RangeRequest::default()
-    };
-    let length = match client.with_response_limit(0).range(request).await {
+    let options = GetOptions::new()
+        .with_range(after(last))
+        .with_limit(run.len() as i64)
+        .with_serializable();
+    let client = client.with_response_limit(0);
+    let length = match client.range(&first.pair.key[..], options).await {
         Ok(response) => response.encoded_len(),
         // tonic reports the length only in the text of its error.
         Err(error) => error

@@ -5,8 +5,7 @@
 use std::time::Duration;
 
 use base::error::ShownError;
-use etcd_api::wire::{RangeRequest, RangeResponse, WatchResponse};
-use etcd_api::{Endpoint, EtcdClient};
+use etcd_api::{Endpoint, EtcdClient, GetOptions, RangeResponse, WatchResponse};
 use futures_util::stream::{LocalBoxStream, try_unfold};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use prost::Message as _;
@@ -48,19 +47,15 @@ impl MemberReader {
         match self {
             Self::Grpc(client) => {
                 // A range end of one zero byte means no upper bound. Revision 0 means the latest.
-                let request = RangeRequest {
-                    key: page.start.clone(),
-                    range_end: page.end.clone().unwrap_or_else(|| vec![0]),
-                    limit: page.limit.cast_signed(),
-                    revision: keys_only_at.unwrap_or(0),
-                    serializable: true,
-                    keys_only: keys_only_at.is_some(),
-                    count_only: false,
-                };
-                Ok(client
-                    .with_response_limit(MAX_RESPONSE_BYTES)
-                    .range(request)
-                    .await?)
+                let mut options = GetOptions::new()
+                    .with_range(page.end.clone().unwrap_or_else(|| vec![0]))
+                    .with_limit(page.limit.cast_signed())
+                    .with_serializable();
+                if let Some(revision) = keys_only_at {
+                    options = options.with_revision(revision).with_keys_only();
+                }
+                let client = client.with_response_limit(MAX_RESPONSE_BYTES);
+                Ok(client.range(&page.start[..], options).await?)
             }
             Self::Etcdctl(etcdctl, endpoint) => {
                 let limit = format!("--limit={}", page.limit);
@@ -191,10 +186,29 @@ fn watch_responses(
                 None => Ok(None),
             };
         }
-        let response = WatchResponse::take_from(&mut buffer).map_err(unreadable_output_error)?;
+        let response = take_fields(&mut buffer).map_err(unreadable_output_error)?;
         Ok(Some((response, (pipe, buffer))))
     });
     responses.boxed_local()
+}
+
+/// Removes and decodes the complete fields at the start of `buffer`. Protobuf reads responses without a separator
+/// as one long message.
+fn take_fields(buffer: &mut Vec<u8>) -> Result<WatchResponse, prost::DecodeError> {
+    /// Skips one field, which starts with a tag byte and a varint. Returns `None` if it is incomplete.
+    fn after_field(bytes: &[u8]) -> Option<&[u8]> {
+        let (tag, mut rest) = bytes.split_first()?;
+        let number = prost::decode_length_delimiter(&mut rest).ok()?;
+        // The low three bits are the wire type. In type 2, the number is the length of a payload.
+        let payload_bytes = if tag & 0b111 == 2 { number } else { 0 };
+        rest.get(payload_bytes..)
+    }
+    let mut rest = buffer.as_slice();
+    while let Some(next) = after_field(rest) {
+        rest = next;
+    }
+    let complete = buffer.len() - rest.len();
+    WatchResponse::decode(buffer.drain(..complete).as_slice())
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use base::error::ShownError;
-use etcd_api::wire::KeyValue;
+use etcd_api::KeyValue;
 use futures_util::StreamExt as _;
 use tokio::time::{Instant, timeout_at};
 use top::{Change, KeyUsage, Page, Pager, Report, Tally};

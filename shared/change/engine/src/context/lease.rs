@@ -46,8 +46,7 @@ impl Lease {
         let mut answers: FuturesUnordered<_> = renewals.collect();
         let any_succeeded = async {
             while let Some(answer) = answers.next().await {
-                // An expired lease has no seconds left.
-                if answer.is_ok_and(|seconds| seconds > 0) {
+                if answer.is_ok() {
                     return true;
                 }
             }

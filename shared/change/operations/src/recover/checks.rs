@@ -91,7 +91,7 @@ impl Recovery {
             };
             let broken = view
                 .start_chain_refusal(observed)
-                .filter(|it| it.id == RefusalId::CannotStart);
+                .filter(|it| it.override_flag.is_none());
             if broken.is_some() && !self.context.has_begun() {
                 refusals.extend(broken);
             } else if let Some(refusal) = node_refusal {
@@ -101,7 +101,8 @@ impl Recovery {
                 refusals.extend(would_fail(&view, observed));
             }
         }
-        refusals.retain(|refusal| !self.context.options.overrides(refusal.id));
+        let mut refusals = self.context.options.mark_overridden(refusals);
+        refusals.retain(|refusal| !refusal.overridden);
         match refusals.is_empty() {
             true => Ok(()),
             false => Err(Failure::Refused(refusals)),

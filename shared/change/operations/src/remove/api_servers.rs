@@ -6,7 +6,6 @@
 use diagnosis::view::{MemberView, labels};
 use engine::Context;
 use etcd_api::Endpoint;
-use etcd_api::wire::RangeRequest;
 use model::{ApiServer, EtcdConfig, NodeObservation, Observation};
 use planner::{Refusal, RefusalId};
 
@@ -313,13 +312,9 @@ fn is_loopback(host: &str) -> bool {
 
 /// Reads kubeadm's endpoint from etcd, which needs no kubeconfig. That fails if ConfigMaps are encrypted.
 async fn kubeadm_endpoint(context: &Context) -> Option<String> {
-    let request = RangeRequest {
-        key: KUBEADM_CONFIG_KEY.into(),
-        ..RangeRequest::default()
-    };
     let client = context.survivor_client().await.ok()?;
-    let response = client.range(request).await.ok()?;
-    parse_control_plane_endpoint(&String::from_utf8_lossy(&response.kvs.first()?.value))
+    let value = client.value(KUBEADM_CONFIG_KEY).await.ok()??;
+    parse_control_plane_endpoint(&String::from_utf8_lossy(&value))
 }
 
 /// Finds the endpoint in the stored ConfigMap, a protobuf message that contains the YAML unchanged.

@@ -7,7 +7,8 @@ use std::time::Instant;
 use async_trait::async_trait;
 use bytes::Bytes;
 use engine::lock::KEY as LOCK_KEY;
-use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory, wire};
+use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory};
+use etcd_client::proto as pb;
 use model::{AlarmKind, ListedMember, MemberId, REVISION_BUMP};
 use prost::Message;
 
@@ -52,10 +53,12 @@ impl Simulator {
         mut sender: h2::server::SendResponse<Bytes>,
     ) -> Option<()> {
         let mut body = Vec::new();
-        while let Some(part) = request.body_mut().data().await {
-            body.extend(part.ok()?);
+        // A gRPC message begins with five bytes: a compression flag and the length. The stream of a
+        // lease's renewals stays open after its first message.
+        while !matches!(&body[..], [_, a, b, c, d, rest @ ..] if rest.len() as u32 >= u32::from_be_bytes([*a, *b, *c, *d]))
+        {
+            body.extend(request.body_mut().data().await?.ok()?);
         }
-        // A gRPC message begins with five bytes: a compression flag and the length.
         let (method, body) = (request.uri().path().rsplit('/').next()?, body.get(5..)?);
         let response = match self
             .read(|world| handle_read(world, position, method, body))
@@ -92,12 +95,12 @@ fn decode<T: Message + Default>(body: &[u8]) -> T {
     T::decode(body).unwrap()
 }
 
-fn wire_members(world: &World) -> Vec<wire::Member> {
-    let member = |entry: ListedMember| wire::Member {
+fn wire_members(world: &World) -> Vec<pb::PbMember> {
+    let member = |entry: ListedMember| pb::PbMember {
         id: entry.id.0,
         name: entry.name,
-        peer_urls: entry.peer_urls,
-        client_urls: entry.client_urls,
+        peer_ur_ls: entry.peer_urls,
+        client_ur_ls: entry.client_urls,
         is_learner: entry.is_learner,
     };
     world.member_list.iter().cloned().map(member).collect()
@@ -109,11 +112,11 @@ fn handle_read(world: &World, position: usize, method: &str, body: &[u8]) -> Opt
         return Some(Err("etcdserver: server stopped"));
     };
     let works_without_leader = matches!(method, "Status" | "MemberList" | "HashKV" | "Snapshot")
-        || (method == "Range" && decode::<wire::RangeRequest>(body).serializable);
+        || (method == "Range" && decode::<pb::PbRangeRequest>(body).serializable);
     if !works_without_leader && (world.leader().is_none() || world.is_electing()) {
         return Some(Err("etcdserver: no leader"));
     }
-    let header = Some(wire::Header {
+    let header = Some(pb::PbResponseHeader {
         cluster_id: world.cluster.0,
         member_id: entry.id.0,
         revision: if world.cluster == RESTORED_CLUSTER {
@@ -124,7 +127,7 @@ fn handle_read(world: &World, position: usize, method: &str, body: &[u8]) -> Opt
         raft_term: 2,
     });
     Some(Ok(match method {
-        "Status" => wire::StatusResponse {
+        "Status" => pb::PbStatusResponse {
             header,
             version: "3.5.30".to_owned(),
             db_size: if world.nodes[position].is_fragmented {
@@ -148,25 +151,25 @@ fn handle_read(world: &World, position: usize, method: &str, body: &[u8]) -> Opt
         }
         .encode_to_vec(),
         "Range" => {
-            let is_lock = decode::<wire::RangeRequest>(body).key == LOCK_KEY.as_bytes();
+            let is_lock = decode::<pb::PbRangeRequest>(body).key == LOCK_KEY.as_bytes();
             let value = world.lock.clone().filter(|_| is_lock);
-            let kvs = Vec::from_iter(value.map(|value| wire::KeyValue {
+            let kvs = Vec::from_iter(value.map(|value| pb::PbKeyValue {
                 value,
                 ..Default::default()
             }));
-            wire::RangeResponse {
+            pb::PbRangeResponse {
                 header,
                 kvs,
                 ..Default::default()
             }
             .encode_to_vec()
         }
-        "MemberList" => wire::MemberListResponse {
+        "MemberList" => pb::PbMemberListResponse {
             header,
             members: wire_members(world),
         }
         .encode_to_vec(),
-        "HashKV" => wire::HashKvResponse {
+        "HashKV" => pb::PbHashKvResponse {
             header,
             hash: 7,
             ..Default::default()
@@ -174,7 +177,7 @@ fn handle_read(world: &World, position: usize, method: &str, body: &[u8]) -> Opt
         .encode_to_vec(),
         "Snapshot" => {
             let blob = std::fs::read(SNAPSHOT).unwrap();
-            wire::SnapshotResponse {
+            pb::PbSnapshotResponse {
                 header,
                 blob,
                 ..Default::default()
@@ -182,15 +185,15 @@ fn handle_read(world: &World, position: usize, method: &str, body: &[u8]) -> Opt
             .encode_to_vec()
         }
         // Action 0 is GET. The alarm types are 1 for NOSPACE and 2 for CORRUPT.
-        "Alarm" if decode::<wire::AlarmRequest>(body).action == 0 => {
-            let alarms = world.alarms.iter().map(|alarm| wire::AlarmMember {
+        "Alarm" if decode::<pb::PbAlarmRequest>(body).action == 0 => {
+            let alarms = world.alarms.iter().map(|alarm| pb::PbAlarmMember {
                 member_id: alarm.member_id.0,
                 alarm: match alarm.kind {
                     AlarmKind::NoSpace => 1,
                     _ => 2,
                 },
             });
-            wire::AlarmResponse {
+            pb::PbAlarmResponse {
                 header,
                 alarms: alarms.collect(),
             }
@@ -200,10 +203,10 @@ fn handle_read(world: &World, position: usize, method: &str, body: &[u8]) -> Opt
             return Some(Err("etcdserver: mvcc: database space exceeded"));
         }
         // Leases never expire here, so only the journal allows a lock to be taken over.
-        "LeaseGrant" | "LeaseKeepAlive" | "LeaseRevoke" => wire::LeaseResponse {
+        "LeaseGrant" | "LeaseKeepAlive" | "LeaseRevoke" => pb::PbLeaseGrantResponse {
             header,
             id: 1,
-            ttl_seconds: 30,
+            ttl: 30,
             ..Default::default()
         }
         .encode_to_vec(),
@@ -212,19 +215,20 @@ fn handle_read(world: &World, position: usize, method: &str, body: &[u8]) -> Opt
 }
 
 fn handle_write(world: &mut World, position: usize, method: &str, body: &[u8]) -> Response {
-    let member = || MemberId(decode::<wire::MemberIdRequest>(body).id);
+    // The requests to promote a member and to move the leadership have the same single field.
+    let member = || MemberId(decode::<pb::PbMemberRemoveRequest>(body).id);
     match method {
         "Txn" => return Ok(apply_lock_txn(world, decode(body)).encode_to_vec()),
         "MemberAdd" => {
-            let request: wire::MemberAddRequest = decode(body);
+            let request: pb::PbMemberAddRequest = decode(body);
             if world
                 .member_list
                 .iter()
-                .any(|entry| entry.peer_urls == request.peer_urls)
+                .any(|entry| entry.peer_urls == request.peer_ur_ls)
             {
                 return Err("etcdserver: Peer URLs already exists");
             }
-            world.add_member(request.peer_urls, request.is_learner);
+            world.add_member(request.peer_ur_ls, request.is_learner);
         }
         "MemberRemove" => {
             world.member_list.retain(|entry| entry.id != member());
@@ -248,7 +252,7 @@ fn handle_write(world: &mut World, position: usize, method: &str, body: &[u8]) -
         }
         "MoveLeader" => world.leader = member(),
         "Alarm" => {
-            let id = MemberId(decode::<wire::AlarmRequest>(body).member_id);
+            let id = MemberId(decode::<pb::PbAlarmRequest>(body).member_id);
             world.alarms.retain(|alarm| alarm.member_id != id);
         }
         _ => panic!("the stand-in does not support {method}"),
@@ -256,19 +260,22 @@ fn handle_write(world: &mut World, position: usize, method: &str, body: &[u8]) -
     Ok(Vec::new())
 }
 
-fn apply_lock_txn(world: &mut World, request: wire::TxnRequest) -> wire::TxnResponse {
-    let succeeded = request.compare.iter().all(|compare| match &compare.union {
-        Some(wire::CompareUnion::Value(value)) => world.lock.as_ref() == Some(value),
-        _ => world.lock.is_none(),
-    });
+fn apply_lock_txn(world: &mut World, request: pb::PbTxnRequest) -> pb::PbTxnResponse {
+    let succeeded = request
+        .compare
+        .iter()
+        .all(|compare| match &compare.target_union {
+            Some(pb::PbTargetUnion::Value(value)) => world.lock.as_ref() == Some(value),
+            _ => world.lock.is_none(),
+        });
     for operation in request.success.into_iter().filter(|_| succeeded) {
         world.lock = match operation.request {
-            Some(wire::Operation::Put(put)) => Some(put.value),
+            Some(pb::PbTxnOpRequest::RequestPut(put)) => Some(put.value),
             _ => None,
         };
     }
-    wire::TxnResponse {
-        header: None,
+    pb::PbTxnResponse {
         succeeded,
+        ..Default::default()
     }
 }
