@@ -3,6 +3,7 @@
 //! Static pods.
 
 use lab::LabSpec;
+use serde_json::json;
 
 use crate::row::{NOT_MOUNTED, ROW, Row};
 use crate::run::run;
@@ -141,4 +142,47 @@ fn three_nodes() {
 #[test]
 fn one_node() {
     run("start-k1", ROWS, |name| site(name, 1).also_on_node());
+}
+
+#[test]
+fn the_error_of_another_pod_does_not_block_a_repair() {
+    let site = site("start-other", 3);
+    let (Cluster::Containers(lab), operator) = (&site.cluster, &site.operators[0]) else {
+        return;
+    };
+    let container = json!({"name": "etcd", "image": "localhost/missing:1"});
+    let spec = json!({"nodeName": "n2", "hostNetwork": true, "automountServiceAccountToken": false, "containers": [container]});
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "etcd-backup-29012345-x7k2p"}, "spec": spec});
+    let kubectl = || lab.kubectl_with(["--namespace", "kube-system"]);
+    kubectl()
+        .args(["create", "serviceaccount", "default"])
+        .try_it();
+    kubectl().input(pod.to_string()).call(["create", "-f-"]);
+    let last_error = "grep 'Error syncing pod.*kube-system/etcd-' /var/log/kubelet.log | tail -n 1";
+    let wait_for_its_error = || {
+        lab::eventually("the error of the other pod", || {
+            let line = site.shell(last_error);
+            lab::require(line.contains("etcd-backup"), line)
+        });
+    };
+    wait_for_its_error();
+    lab.inject("multiref", 1);
+    wait_for_its_error();
+    assert_eq!(
+        operator.report().unwrap()["findings"][0]["id"],
+        "db-multiref"
+    );
+    let output = operator.replace("node n2 --yes");
+    output.assert_exit(0, &[]);
+    output.assert_stdout("replaced member");
+}
+
+#[test]
+fn an_error_in_the_log_of_a_running_kubelet_is_not_its_exit() {
+    let site = site("start-driver", 1);
+    let line = "E0103 08:00:00.000000 7 driver-call.go:274] mount command failed, status: Failure";
+    site.shell(&format!("echo '{line}' >>/var/log/kubelet.log"));
+    site.operators[0]
+        .replace("restart --dry-run")
+        .assert_exit(4, &[]);
 }

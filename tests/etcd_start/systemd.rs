@@ -128,3 +128,13 @@ fn a_running_member_that_would_not_come_back_is_left_alone() {
     assert_eq!(report["quorum"]["healthy_voters"], 3);
     assert_eq!(site.cluster.member_ids(), ids);
 }
+
+#[test]
+fn a_working_directory_that_systemd_creates_may_be_missing() {
+    let site = site("start-state", 3);
+    site.shell(r"edit $unit '/^ExecStart=/i RuntimeDirectory=etcd-work\nWorkingDirectory=/run/etcd-work'; systemctl daemon-reload");
+    site.operators[0]
+        .replace("restart n2 --yes")
+        .assert_exit(0, &[]);
+    site.shell("test -d /run/etcd-work");
+}

@@ -93,7 +93,13 @@ impl Options {
 
     pub fn mark_overridden(&self, mut refusals: Vec<Refusal>) -> Vec<Refusal> {
         for refusal in &mut refusals {
-            refusal.overridden = refusal.override_flag.is_some() && self.overrides(refusal.id);
+            // A refusal with weak evidence can name the flag of another.
+            let mut given = self
+                .choices
+                .overridden
+                .iter()
+                .filter_map(|id| id.override_flag());
+            refusal.overridden = given.any(|flag| refusal.override_flag.as_deref() == Some(flag));
         }
         refusals
     }

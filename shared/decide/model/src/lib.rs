@@ -61,7 +61,9 @@ pub use process::{
 };
 pub use raft::{EMPTY_REVISION, REVISION_BUMP, quorum_size};
 pub use start_chain::{Basis, Break, DataHome, Link, OtherData, Setting, StartChain, StartFault};
-pub use stateful_set::{Exclusion, PodControl, ReplicaFacts, StatefulSetFacts};
+pub use stateful_set::{
+    Exclusion, PodControl, Reconciler, ReplicaFacts, StatefulSetFacts, VolumeSpace,
+};
 pub use storage::{
     DiskEntry, FileAccess, FileSystem, LogContent, Ownership, StorageFacts, StoredRaftState,
     WalIdentity,

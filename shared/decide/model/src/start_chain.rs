@@ -74,6 +74,8 @@ pub struct Break {
 pub enum Basis {
     /// The evidence disappears when the fault is corrected.
     Current,
+    /// Only a line of a log shows the fault, or a command that runs before etcd may correct it.
+    Indirect,
     /// The evidence stays until the next start, so the fault may be gone.
     LastAttempt,
 }
@@ -139,6 +141,14 @@ impl Break {
     pub fn at(self, setting: impl Into<Option<Setting>>) -> Self {
         Self {
             setting: setting.into(),
+            ..self
+        }
+    }
+
+    #[must_use]
+    pub fn indirectly(self) -> Self {
+        Self {
+            basis: Basis::Indirect,
             ..self
         }
     }

@@ -302,7 +302,7 @@ refusals! {
         "A member serves nothing while it is defragmented or restarted, so the cluster could lose its quorum. Only a leader that responds can hand over its role.";
     CannotStart "cannot-start":
         "the member could not start on its node",
-        "Its definition, supervisor, runtime, program or data disk is not usable. An operation would stop or remove the member and then fail, or would write data that the next mount hides.";
+        "Its definition, supervisor, runtime, program or data disk is not usable. An operation would stop or remove the member and then fail, or would write data that the next mount hides. If only a line of a log shows the fault, `--even-if-would-fail` overrides this.";
     StartUnsafe "start-unsafe":
         "the member must not be started with its data or settings",
         "A member that was wiped, restored or forced can stop the others, or serve different data.";

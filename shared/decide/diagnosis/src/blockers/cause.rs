@@ -30,10 +30,13 @@ struct Cause {
 /// The evidence comes from the last time that etcd ran. Do not call this after changing the member, because
 /// that evidence may then be outdated.
 pub fn would_fail(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Refusal> {
-    if let Some(refusal) = view
-        .start_chain_refusal(member)
-        .or_else(|| view.data_elsewhere_refusal(member))
-    {
+    let refusals = [
+        view.start_chain_refusal(member),
+        view.data_elsewhere_refusal(member),
+    ];
+    // One that can be overridden must not hide the other.
+    let refusals = refusals.into_iter().flatten();
+    if let Some(refusal) = refusals.min_by_key(|it| it.override_flag.is_some()) {
         return Some(refusal);
     }
     let is_running = member.process_state() == ProcessState::Running;

@@ -12,13 +12,19 @@ impl ClusterView<'_> {
     /// Refuses unless the member is known to be safe to start.
     pub fn start_refusal(&self, member: &MemberView<'_>) -> Option<Refusal> {
         // Only another start shows whether the fault of the last attempt is gone.
-        if let Some(refusal) = self
+        let broken = self
             .start_chain_refusal(member)
-            .filter(|it| it.id == RefusalId::CannotStart)
-            .or_else(|| self.data_elsewhere_refusal(member))
-        {
-            return Some(refusal);
+            .filter(|it| it.id == RefusalId::CannotStart);
+        if broken.as_ref().is_some_and(|it| it.override_flag.is_none()) {
+            return broken;
         }
+        // One that can be overridden comes last, so that it hides no other.
+        self.data_elsewhere_refusal(member)
+            .or_else(|| self.unsafe_start_refusal(member))
+            .or(broken)
+    }
+
+    fn unsafe_start_refusal(&self, member: &MemberView<'_>) -> Option<Refusal> {
         let (name, safety) = (member.label(), self.start_safety(member));
         let sentence = match &safety {
             StartSafety::Safe => return None,

@@ -88,7 +88,9 @@ fn broken_link(view: &ClusterView<'_>, member: &MemberView<'_>, found: &Break) -
             "{} has a file system for its data directory",
             location(setting)
         ),
-        (.., Basis::Current) => "etcd cannot be started until this is corrected".to_owned(),
+        (.., Basis::Current | Basis::Indirect) => {
+            "etcd cannot be started until this is corrected".to_owned()
+        }
         (.., Basis::LastAttempt) => "the last start failed before etcd ran".to_owned(),
     };
     let mut finding = rule(found.fault)
@@ -343,7 +345,7 @@ impl ClusterView<'_> {
             .start_break()
             .or(member.start_chain()?.breaks.first())?;
         let id = match found.basis {
-            Basis::Current => RefusalId::CannotStart,
+            Basis::Current | Basis::Indirect => RefusalId::CannotStart,
             Basis::LastAttempt => RefusalId::WouldFail,
         };
         let sentence = format!(
@@ -351,10 +353,12 @@ impl ClusterView<'_> {
             member.label(),
             describe_break(found)
         );
-        Some(self.with_repair_precaution(
-            member,
-            Refusal::from_remedy(id, sentence, broken_link(self, member, found).remedy),
-        ))
+        let mut refusal =
+            Refusal::from_remedy(id, sentence, broken_link(self, member, found).remedy);
+        if found.basis == Basis::Indirect {
+            refusal.override_flag = RefusalId::WouldFail.override_flag().map(str::to_owned);
+        }
+        Some(self.with_repair_precaution(member, refusal))
     }
 
     /// Refuses a recovery that would not read the member's real data.

@@ -117,3 +117,15 @@ fn members_that_run_without_their_disks_stop_together_only_if_all_do() {
         assert_eq!(steps[0].remedy.choices[0].loses.is_some(), affected == 3);
     }
 }
+
+#[test]
+fn a_fault_that_only_a_log_shows_can_be_overridden() {
+    let mut observation = nodes::cluster_over_ssh(3, None);
+    crash_loop(member_mut(&mut observation, 2), &[nodes::CORRUPT_DB_PANIC]);
+    chain(&mut observation, 2).breaks =
+        vec![Break::new(StartFault::PodImage, "the kubelet's log", "failed").indirectly()];
+    let view = ClusterView::new(&observation);
+    let refusal = view.start_chain_refusal(&view.members[1]).unwrap();
+    assert_eq!(refusal.id, RefusalId::CannotStart);
+    assert_eq!(refusal.override_flag.unwrap(), "--even-if-would-fail");
+}

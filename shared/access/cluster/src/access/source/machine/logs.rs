@@ -34,8 +34,10 @@ pub async fn pod_logs(machine: &dyn Machine) -> Vec<PodLog> {
     for name in machine.list("/var/log/pods").await.unwrap_or_default() {
         // Skip the etcd pods of hosted control planes, which are in other namespaces, and those for events.
         let pod_and_uid = name.strip_prefix("kube-system_").unwrap_or_default();
-        let (pod, _uid) = pod_and_uid.rsplit_once('_').unwrap_or_default();
-        if !pod.contains("etcd") || pod.starts_with("etcd-events") {
+        let (pod, uid) = pod_and_uid.rsplit_once('_').unwrap_or_default();
+        // The API server gives a pod a UUID, while a static pod has a hash. A backup job can use the same names.
+        let is_static = uid.split('-').map(str::len).ne([8, 4, 4, 4, 12]);
+        if !is_static || !pod.contains("etcd") || pod.starts_with("etcd-events") {
             continue;
         }
         let directory = format!("/var/log/pods/{name}/etcd");

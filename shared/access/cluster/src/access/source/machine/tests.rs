@@ -307,3 +307,11 @@ async fn every_manifest_counts_unless_it_is_hidden() {
         ]
     );
 }
+
+#[tokio::test]
+async fn the_log_of_a_backup_job_is_not_that_of_the_member() {
+    let job =
+        "/var/log/pods/kube-system_etcd-cp1-x7k2p_3f2b8c1e-1111-4222-8333-444455556666/etcd/0.log";
+    let (machine, _root) = node(&[(job, "saved\n")]);
+    assert_eq!(logs::pod_logs(&machine).await, []);
+}

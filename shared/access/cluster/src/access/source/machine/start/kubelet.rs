@@ -14,10 +14,14 @@ pub(super) const SOURCE: &str = "the kubelet's log";
 pub(super) const LOG_FILE: &str = "/var/log/kubelet.log";
 pub(super) const STARTED: &str = "Started kubelet";
 /// The lines with which a kubelet exits, or with which systemd fails to run it.
-const EXITS: &str = "command failed|Failed to (run|load|parse|validate) kubelet|Failed to start \
+const EXITS: &str = "\"command failed\"|Failed to (run|load|parse|validate) kubelet|Failed to start \
                      (ContainerManager|cAdvisor)|Failed to listen|Failed at step|^F[0-9]{4} |^Error: ";
 /// This line says what is wrong with the certificate. The exit after it names only a missing fallback.
 const CERTIFICATE: &str = "existing bootstrap client";
+/// A kubelet that fails does so within seconds. After this time, the errors in its log did not end it.
+const SETTLED_SECONDS: f64 = 60.0;
+/// Linux reports times in these units on every architecture that Kubernetes supports.
+const TICKS_PER_SECOND: f64 = 100.0;
 const CONFIG: &str = "/var/lib/kubelet/config.yaml";
 const FLAG_FILES: [&str; 6] = [
     CONFIG,
@@ -31,13 +35,18 @@ const FLAG_FILES: [&str; 6] = [
 /// Returns the first fault of the kubelet or its runtime. An etcd that still runs does not show them.
 pub async fn kubelet_break(machine: &dyn Machine) -> Option<Break> {
     let pattern = format!("{EXITS}|{STARTED}|{CERTIFICATE}");
-    let (command, log, runtime) = tokio::join!(
-        command_line(machine),
+    let (process, log, runtime) = tokio::join!(
+        find_process(machine),
         log_lines(machine, "kubelet", LOG_FILE, &pattern),
         runtime_break(machine)
     );
-    let command = command.ok()?;
-    // A kubelet that keeps failing can have a process at any moment, so its log decides.
+    let process = process.ok()?;
+    if let Some(process) = &process
+        && process.age_seconds > Some(SETTLED_SECONDS)
+    {
+        return wrong_pod_path(machine, &process.command).await.or(runtime);
+    }
+    // A kubelet that keeps failing can have a new process at any moment, so its log decides.
     let (certificates, log): (Vec<_>, Vec<_>) =
         log.iter().partition(|line| line.contains(CERTIFICATE));
     if let Some(line) = log.last().filter(|line| !line.contains(STARTED)) {
@@ -59,8 +68,8 @@ pub async fn kubelet_break(machine: &dyn Machine) -> Option<Break> {
         let setting = locate(machine, &found, value).await;
         return Some(found.at(setting));
     }
-    if let Some(command) = command {
-        return wrong_pod_path(machine, &command).await.or(runtime);
+    if let Some(process) = process {
+        return wrong_pod_path(machine, &process.command).await.or(runtime);
     }
     let unit = Unit::list(machine, &["kubelet.service"])
         .await
@@ -84,16 +93,37 @@ pub async fn kubelet_break(machine: &dyn Machine) -> Option<Break> {
     )))
 }
 
-async fn command_line(machine: &dyn Machine) -> std::io::Result<Option<Vec<String>>> {
+struct Process {
+    command: Vec<String>,
+    age_seconds: Option<f64>,
+}
+
+async fn find_process(machine: &dyn Machine) -> std::io::Result<Option<Process>> {
     for pid in machine.process_ids(&["kubelet", "hyperkube"]).await? {
-        let command = machine.process_strings(pid, "cmdline").await;
+        let stat = format!("/proc/{pid}/stat");
+        let (command, stat, uptime) = tokio::join!(
+            machine.process_strings(pid, "cmdline"),
+            machine.read_text(&stat),
+            machine.read_text("/proc/uptime")
+        );
         // The command starts with `kubelet` or with `hyperkube kubelet`.
         if command.iter().take(2).any(|word| word.ends_with("kubelet")) {
-            return Ok(Some(command));
+            let age_seconds = age_seconds(&stat.unwrap_or_default(), &uptime.unwrap_or_default());
+            return Ok(Some(Process {
+                command,
+                age_seconds,
+            }));
         }
     }
     // A lost connection must not be mistaken for a missing kubelet.
     machine.check_connection().map(|()| None)
+}
+
+/// The start time is the twentieth field after the program's name (proc_pid_stat(5)).
+fn age_seconds(stat: &str, uptime: &str) -> Option<f64> {
+    let started: f64 = stat.rsplit_once(") ")?.1.split(' ').nth(19)?.parse().ok()?;
+    let now: f64 = uptime.split(' ').next()?.parse().ok()?;
+    Some(now - started / TICKS_PER_SECOND)
 }
 
 async fn locate(machine: &dyn Machine, found: &Break, value: Option<String>) -> Option<Setting> {

@@ -8,6 +8,7 @@ mod evidence;
 mod kubelet;
 mod mounts;
 mod other_data;
+mod pod_errors;
 mod service;
 mod static_pod;
 

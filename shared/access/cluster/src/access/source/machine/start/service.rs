@@ -3,6 +3,7 @@
 //! Finds why systemd cannot start a member's unit, which may be that of RKE2 or k3s.
 
 use std::io::ErrorKind;
+use std::path::Path;
 
 use machine::Machine;
 use machine::systemd::{GUARD_DROP_IN, Unit};
@@ -26,7 +27,9 @@ pub(super) async fn examine(
         .environment_files()
         .filter(|(path, is_optional)| !is_optional && !path.contains('*'));
     let mut paths = Vec::from_iter(environment.map(|(path, _)| ("EnvironmentFile", path)));
-    paths.push(("WorkingDirectory", unit.get("WorkingDirectory")));
+    if !is_created_by_systemd(&unit, unit.get("WorkingDirectory")) {
+        paths.push(("WorkingDirectory", unit.get("WorkingDirectory")));
+    }
     let config_file = unit
         .get("ExecStart")
         .split_once("-config-file")
@@ -110,8 +113,34 @@ async fn current_fault(machine: &dyn Machine, unit: &Unit, paths: &[Setting]) ->
         } else {
             StartFault::UnitFileMissing
         };
-        Some(Break::new(fault, "node", format!("{:?} {problem}", path.value)).at(path.clone()))
+        let found =
+            Break::new(fault, "node", format!("{:?} {problem}", path.value)).at(path.clone());
+        // An earlier command may write the configuration or install the program. It needs the other files itself.
+        let may_be_prepared = matches!(path.name.as_str(), "config-file" | "ExecStart")
+            && unit.programs("ExecStartPre").next().is_some();
+        Some(if may_be_prepared {
+            found.indirectly()
+        } else {
+            found
+        })
     })
+}
+
+/// Whether systemd creates this directory before each start (systemd.exec(5)).
+fn is_created_by_systemd(unit: &Unit, path: &str) -> bool {
+    for (property, parent) in [
+        ("StateDirectory", "/var/lib"),
+        ("RuntimeDirectory", "/run"),
+        ("CacheDirectory", "/var/cache"),
+        ("LogsDirectory", "/var/log"),
+        ("ConfigurationDirectory", "/etc"),
+    ] {
+        let mut names = unit.get(property).split_whitespace();
+        if names.any(|name| Path::new(parent).join(name).starts_with(path)) {
+            return true;
+        }
+    }
+    false
 }
 
 async fn last_attempt(

@@ -6,13 +6,11 @@ use kubernetes::pod_from_yaml;
 use machine::{Machine, cri};
 use model::{Break, Distribution, Setting, StartFault};
 
-use super::super::{logs, manifest_folder};
-use super::evidence::{Examined, Files, error_place, log_lines, recognize};
-use super::kubelet::{LOG_FILE, SOURCE, STARTED, kubelet_break};
+use super::super::manifest_folder;
+use super::evidence::{Examined, Files, error_place};
+use super::kubelet::{LOG_FILE, kubelet_break};
+use super::pod_errors::pod_error;
 use crate::access::nodes::Installation;
-
-/// The kubelet's errors about the control plane's etcd pod.
-const POD_ERRORS: &str = r#"(Error syncing pod|[Aa]dmit|[Aa]dmission|Predicate failed).*(kube-system/etcd-|"etcd-[^ ]*_kube-system)|MountVolume.*failed.* pod \\?"etcd-|(process|read) manifest file.*/etcd\.yaml"#;
 
 pub(super) async fn examine(
     machine: &dyn Machine,
@@ -30,7 +28,7 @@ pub(super) async fn examine(
         );
         // RKE2 generates the manifest, so it has no line to correct.
         return Some((
-            pod_error(machine, &manifest, &log)
+            pod_error(machine, installation, &manifest, &log)
                 .await
                 .map(|(found, _)| found),
             Vec::new(),
@@ -54,7 +52,7 @@ pub(super) async fn examine(
     }
     let (kubelet, pod) = tokio::join!(
         kubelet_break(machine),
-        pod_error(machine, model::ACTIVE_MANIFEST, LOG_FILE)
+        pod_error(machine, installation, model::ACTIVE_MANIFEST, LOG_FILE)
     );
     let named = |name: &str| {
         settings
@@ -136,56 +134,4 @@ fn settings(manifest: &Files, text: &str) -> Option<Vec<Setting>> {
         manifest.setting(&format!("resources.requests.{name}"), name, &amount.0)
     }));
     Some(settings)
-}
-
-/// Returns the last error of the runtime or the kubelet about the pod, unless etcd itself has failed since.
-async fn pod_error(
-    machine: &dyn Machine,
-    manifest: &str,
-    log_file: &str,
-) -> Option<(Break, Option<String>)> {
-    let labels = [
-        ("io.kubernetes.pod.namespace", "kube-system"),
-        ("io.kubernetes.container.name", "etcd"),
-    ];
-    let pattern = format!("{POD_ERRORS}|{STARTED}");
-    let (file, runtime, log, starts) = tokio::join!(
-        machine.metadata(manifest),
-        cri::inspect(machine, &labels),
-        log_lines(machine, "kubelet", log_file, &pattern),
-        logs::pod_logs(machine)
-    );
-    let edited = file.ok()?.changed();
-    let of_this_kubelet = log.iter().rev().take_while(|line| !line.contains(STARTED));
-    // A back-off only follows an error of the container, which the runtime or etcd's log has.
-    let errors = Vec::from_iter(
-        of_this_kubelet
-            .filter(|line| !line.contains("etcd-events"))
-            .take_while(|line| !line.contains("CrashLoopBackOff"))
-            .map(|line| recognize(SOURCE, line, StartFault::StartFailed)),
-    );
-    if let Some(known) = errors
-        .iter()
-        .take(3)
-        .find(|(found, _)| found.fault != StartFault::StartFailed)
-    {
-        return Some(known.clone());
-    }
-    let last_run = runtime
-        .and_then(|it| it.last_termination)
-        .filter(|run| run.finished_at >= Some(edited));
-    if let Some(message) = last_run.and_then(|run| run.message) {
-        return Some(recognize(
-            "the container runtime",
-            &message,
-            StartFault::StartFailed,
-        ));
-    }
-    // A kubelet logs many passing errors, so one that is not known counts only if it repeats or etcd never ran.
-    let is_lasting = errors.len() > 2 || starts.last().is_none_or(|log| log.modified < edited);
-    errors
-        .into_iter()
-        .next()
-        .filter(|_| is_lasting)
-        .map(|(found, value)| (found.of_last_attempt(), value))
 }
