@@ -89,6 +89,7 @@ pub fn single(site: &Site<'_>) {
 }
 
 pub fn nospace(site: &Site<'_>) {
+    site.show_volumes();
     site.under_writer(|| {
         while site
             .set

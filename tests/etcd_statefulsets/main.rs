@@ -5,12 +5,15 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
+mod charts;
 mod faults;
 mod interruptions;
 mod refusals;
+mod scaling;
 mod site;
+mod way_back;
 
-use lab::Shape::{Chart9, Chart12, Plain, Quota, Tls};
+use lab::Shape::{Chart9, Chart12, HostPath, Kamaji, Karmada, Plain, Quota, Tls};
 use lab::{Lab, LabSpec, Scenarios, Shape};
 use site::Site;
 
@@ -37,6 +40,19 @@ const CASES: &[Case] = &[
     ("late-writes", Tls, 3, interruptions::late_writes),
     ("refused", Plain, 3, refusals::before_any_change),
     ("pending", Plain, 3, refusals::pod_faults),
+    ("way-registry", Plain, 1, way_back::registry),
+    ("way-admission", Plain, 1, way_back::admission),
+    ("way-variables", Plain, 1, way_back::variables),
+    ("way-recreation", Plain, 1, way_back::recreation),
+    ("way-host-path", HostPath, 1, way_back::host_path),
+    ("chart-debug", Chart12, 3, charts::debug_log),
+    ("chart-query", Chart12, 3, charts::script_that_needs_a_voter),
+    ("chart-karmada", Karmada, 3, charts::shared_client_url),
+    ("chart-kamaji", Kamaji, 3, charts::unmounted_certificate),
+    ("scale-up", Plain, 3, scaling::up),
+    ("scale-zero", Plain, 3, scaling::to_zero_and_back_in_order),
+    ("volume", Plain, 1, scaling::nearly_full_volume),
+    ("secret", Chart9, 3, refusals::unreadable_secret),
 ];
 
 /// `ETCD_STATEFULSET_CASES` selects cases by the start of their names, or `all`. `ETCD_STATEFULSET_LAB` names a lab
@@ -47,7 +63,7 @@ fn scenarios() {
         std::env::var("ETCD_STATEFULSET_CASES").unwrap_or_else(|_| "corrupt-tls".to_owned());
     let lab = match std::env::var("ETCD_STATEFULSET_LAB") {
         Ok(name) => Lab::open(&LabSpec::default_root(), &name),
-        Err(_) => Lab::temporary(LabSpec::for_stateful_sets("sets")),
+        Err(_) => Lab::temporary(LabSpec::for_stateful_sets("sets", 1)),
     }
     .unwrap();
     let mut scenarios = Scenarios::default();
@@ -60,4 +76,16 @@ fn scenarios() {
         }
     }
     scenarios.end();
+}
+
+#[test]
+fn a_member_is_replaced_with_the_pods_on_three_kubeadm_nodes() {
+    let lab = Lab::temporary(LabSpec::for_stateful_sets("spread", 3)).unwrap();
+    let site = Site::new(&lab, "spread", Tls, 3);
+    assert_eq!(site.field("pods", "{.items[*].spec.nodeName}"), "n1 n2 n3");
+    site.under_writer(|| {
+        site.corrupt(&[1]);
+        lab::assert_contains(&site.repair(), "replaced member");
+    });
+    site.user.expect_health("--fail-on degraded", 0, &[]);
 }

@@ -2,7 +2,7 @@
 
 //! What is refused or only reported.
 
-use lab::{assert_lacks, printed_commands};
+use lab::{assert_contains, assert_lacks, printed_commands};
 use serde_json::json;
 
 use crate::site::Site;
@@ -13,7 +13,7 @@ fn refused(site: &Site<'_>, phrases: &[&str]) -> String {
     text
 }
 
-fn patch_as_administrator(site: &Site<'_>, advice: &str) {
+pub fn patch_as_administrator(site: &Site<'_>, advice: &str) {
     let command = printed_commands(advice)
         .find(|it| it.contains(" patch "))
         .unwrap();
@@ -51,41 +51,26 @@ pub fn before_any_change(site: &Site<'_>) {
     refused(site, &["Secret etcd owns it"]);
     set_owner(json!(null));
 
-    let (version, metadata) = ("admissionregistration.k8s.io/v1", json!({"name": name}));
-    let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["UPDATE"], "resources": ["pods"]});
-    let check = json!({"expression": format!("object.metadata.namespace != '{name}'"), "message": "pods are frozen"});
-    let policy = json!({"apiVersion": "v1", "kind": "List", "items": [
-        {"apiVersion": version, "kind": "ValidatingAdmissionPolicy", "metadata": metadata,
-         "spec": {"matchConstraints": {"resourceRules": [rule]}, "validations": [check]}},
-        {"apiVersion": version, "kind": "ValidatingAdmissionPolicyBinding", "metadata": metadata,
-         "spec": {"policyName": name, "validationActions": ["Deny"]}},
-    ]});
-    let change_policy = |verb, is_allowed| {
-        site.set
-            .kubectl()
-            .input(policy.to_string())
-            .call([verb, "-f-"]);
-        lab::eventually("the policy", || {
-            lab::require(
-                site.set
-                    .kubectl()
-                    .args(["label", "pod", "etcd-2", "a=b", "--dry-run=server"])
-                    .try_it()
-                    == is_allowed,
-                verb,
-            )
-        });
-    };
-    change_policy("create", false);
-    refused(site, &["pods are frozen", "(not-admitted)"]);
-    change_policy("delete", true);
+    let policy = site.admit_only(&["UPDATE"], "false", "label pod etcd-2 a=b");
+    refused(site, &["a new rule", "(not-admitted)"]);
+    drop(policy);
     assert_eq!(site.field("pods", "{..ephemeralContainers}"), "");
 
     site.kubectl("rollout restart statefulset etcd");
     site.wait_for_report("rollout-stuck");
     patch_as_administrator(site, &refused(site, &["(rollout-unfinished)"]));
     site.kubectl(r#"patch service etcd -p={"spec":{"publishNotReadyAddresses":false}}"#);
-    patch_as_administrator(site, &refused(site, &["(address-unpublished)"]));
+    site.kubectl("label service etcd kustomize.toolkit.fluxcd.io/name=apps");
+    patch_as_administrator(site, &refused(site, &["(address-unpublished)", "Flux"]));
+    let annotations = site.field("service etcd", "{.metadata.annotations}");
+    assert_contains(
+        &annotations,
+        r#""kustomize.toolkit.fluxcd.io/reconcile":"disabled""#,
+    );
+
+    // The pod that copies the helper normally requests nothing.
+    let minimum = json!({"type": "Container", "min": {"cpu": "10m"}});
+    site.create(&json!({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "cpu"}, "spec": {"limits": [minimum]}}));
     site.under_writer(|| drop(site.repair()));
 }
 
@@ -109,4 +94,15 @@ pub fn pod_faults(site: &Site<'_>) {
     ));
     site.kubectl("delete pod etcd-2");
     site.wait_for_report("pod-pending");
+}
+
+pub fn unreadable_secret(site: &Site<'_>) {
+    site.kubectl(
+        r#"patch role kubectl-etcd --type=json -p=[{"op":"remove","path":"/rules/2/resources/3"}]"#,
+    );
+    let report = site.wait_for_report("Secret etcd");
+    for claim in ["without quorum", "QUORUM LOST", "HEALTHY"] {
+        assert_lacks(&report, claim);
+    }
+    assert_contains(&report, "--user");
 }

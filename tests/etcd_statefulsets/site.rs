@@ -6,6 +6,7 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
 use lab::{Lab, PATIENCE, Shape, StatefulSet, User, assert_contains, require, until};
+use serde_json::{Value, json};
 
 pub struct Site<'a> {
     pub set: StatefulSet<'a>,
@@ -30,6 +31,51 @@ impl<'a> Site<'a> {
 
     pub fn kubectl(&self, line: &str) -> String {
         self.set.kubectl().call(line.split(' '))
+    }
+
+    pub fn create(&self, object: &Value) {
+        self.set
+            .kubectl()
+            .input(object.to_string())
+            .call(["create", "-f-"]);
+    }
+
+    /// Lets the user read PersistentVolumes, which no Role can.
+    pub fn show_volumes(&self) {
+        let name = &self.set.namespace;
+        self.kubectl(&format!(
+            "create clusterrole {name} --verb get --resource persistentvolumes"
+        ));
+        self.kubectl(&format!(
+            "create clusterrolebinding {name} --clusterrole {name} --user owner"
+        ));
+        lab::eventually("the permission", || {
+            self.set
+                .kubectl()
+                .args(["get", "pv", &format!("{name}-0"), "--as=owner"])
+                .attempt()
+        });
+    }
+
+    /// Rejects these operations on the namespace's pods unless `rule` holds, until the result is dropped. The
+    /// arguments of kubectl in `probe` must make a request that it rejects.
+    pub fn admit_only(&self, operations: &[&str], rule: &str, probe: &str) -> Policy<'_> {
+        let name = &self.set.namespace;
+        let (version, metadata) = ("admissionregistration.k8s.io/v1", json!({"name": name}));
+        let pods = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": operations, "resources": ["pods"]});
+        let check = json!({"expression": format!("request.namespace != '{name}' || {rule}"), "message": "a new rule"});
+        self.create(&json!({"apiVersion": "v1", "kind": "List", "items": [
+            {"apiVersion": version, "kind": "ValidatingAdmissionPolicy", "metadata": metadata,
+             "spec": {"matchConstraints": {"resourceRules": [pods]}, "validations": [check]}},
+            {"apiVersion": version, "kind": "ValidatingAdmissionPolicyBinding", "metadata": metadata,
+             "spec": {"policyName": name, "validationActions": ["Deny"]}},
+        ]}));
+        let policy = Policy {
+            site: self,
+            probe: probe.to_owned(),
+        };
+        policy.wait_until(true);
+        policy
     }
 
     pub fn etcdctl(&self, line: &str) -> String {
@@ -131,6 +177,34 @@ impl<'a> Site<'a> {
             .call(["rollout", "status", "statefulset", "etcd"]);
         self.set.wait_healthy().unwrap();
         self.user.expect_health("--fail-on degraded", 0, &[]);
+    }
+}
+
+pub struct Policy<'a> {
+    site: &'a Site<'a>,
+    probe: String,
+}
+
+impl Policy<'_> {
+    fn wait_until(&self, is_in_force: bool) {
+        lab::eventually("the policy", || {
+            let kubectl = self.site.set.kubectl().args(self.probe.split(' '));
+            let error = kubectl
+                .arg("--dry-run=server")
+                .attempt()
+                .err()
+                .unwrap_or_default();
+            require(error.contains("a new rule") == is_in_force, error)
+        });
+    }
+}
+
+impl Drop for Policy<'_> {
+    fn drop(&mut self) {
+        let kinds = "validatingadmissionpolicybinding,validatingadmissionpolicy";
+        self.site
+            .kubectl(&format!("delete {kinds} {}", self.site.set.namespace));
+        self.wait_until(false);
     }
 }
 

@@ -198,7 +198,11 @@ impl Up {
         } else {
             LabSpec::named(self.which.name)
         };
-        let members = if self.pod_network { 1 } else { self.members };
+        let members = if self.pod_network {
+            self.nodes.unwrap_or(1)
+        } else {
+            self.members
+        };
         let mut spec = spec.members(members);
         spec.has_pod_network = self.pod_network;
         spec.root = self.which.root;

@@ -68,14 +68,14 @@ impl LabSpec {
         }
     }
 
-    /// One kubeadm node with a pod network, DNS and the controllers for StatefulSets.
-    pub fn for_stateful_sets(name: impl Into<String>) -> Self {
+    /// kubeadm nodes with a pod network, DNS and the controllers for StatefulSets.
+    pub fn for_stateful_sets(name: impl Into<String>, nodes: usize) -> Self {
         Self {
-            nodes: 1,
+            nodes,
             has_pod_network: true,
             ..Self::kubeadm(name)
         }
-        .members(1)
+        .members(nodes)
     }
 
     /// Where labs live unless told otherwise.

@@ -25,6 +25,27 @@ pub struct StatefulSetFacts {
     #[serde(skip)]
     pub recreatable_pods: Vec<String>,
     pub exclusion: Option<Exclusion>,
+    /// The tool that applies its objects again and again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reconciler: Option<Reconciler>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Reconciler {
+    FluxKustomization,
+    FluxHelmRelease,
+    ArgoCd,
+}
+
+/// The size of the volume that holds a member's data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "source", rename_all = "kebab-case")]
+pub enum VolumeSpace {
+    /// The kubelet's measurement.
+    Kubelet { total_bytes: u64, free_bytes: u64 },
+    /// Only the capacity of the claim is known.
+    Claim { total_bytes: u64 },
 }
 
 /// Why the plugins do not change a StatefulSet's pods.
@@ -55,6 +76,8 @@ pub struct ReplicaFacts {
     pub claim: Option<String>,
     /// The phase of that claim, if the pod is Pending and the claim is not bound.
     pub unbound_phase: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volume: Option<VolumeSpace>,
     /// The damage in its files. They are only read if its container runs without etcd.
     pub damage: Vec<String>,
 }

@@ -164,7 +164,7 @@ pub(super) fn notes(assessment: &Assessment) -> impl Iterator<Item = String> + '
     let list = match &observation.list_source {
         ListSource::Linearizable { .. } => None,
         ListSource::Serializable { member } => Some(format!(
-            "the member list was read from {member} without quorum and may be out of date"
+            "the member list was read from {member} and may be out of date, because no read confirmed a quorum"
         )),
         ListSource::Configuration => Some(
             "no member returned a member list, so this one is taken from etcd's flags and may be \

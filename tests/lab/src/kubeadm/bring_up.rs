@@ -61,7 +61,7 @@ pub(crate) fn bring_up(
         kubelet::install(node)?;
         network.connect(node.index)?;
         if spec.has_pod_network {
-            super::pod_network::install(node)?;
+            super::pod_network::install(node, nodes)?;
         }
         boot(node)
     })?;

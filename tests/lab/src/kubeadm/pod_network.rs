@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! A pod network and CoreDNS on one node. The pods take the last quarter of the lab's subnet and have no default
-//! route, so their traffic cannot leave the node.
+//! A pod network with CoreDNS on each node. The nodes share the last quarter of the lab's subnet. The pods have no
+//! default route, so their traffic cannot leave the lab.
 
 use std::net::Ipv4Addr;
 
@@ -20,23 +20,38 @@ fn address(node: &Node, last: u8) -> Ipv4Addr {
     Ipv4Addr::new(a, b, c, last)
 }
 
+/// Returns the first address and the prefix length of a node's pods. There is room for four nodes.
+fn pod_range(node: &Node, nodes: &[Node]) -> (Ipv4Addr, u8) {
+    let first = address(node, 192_u8.saturating_add(16 * node.index as u8));
+    (first, if nodes.len() == 1 { 26 } else { 28 })
+}
+
 /// The node's address on the pod network, where CoreDNS listens.
 pub(super) fn bridge_address(node: &Node) -> Ipv4Addr {
-    address(node, 193)
+    address(node, 193_u8.saturating_add(16 * node.index as u8))
 }
 
 /// Configures a node that is connected and has not booted.
-pub(super) fn install(node: &Node) -> Result<()> {
+pub(super) fn install(node: &Node, nodes: &[Node]) -> Result<()> {
     let plugins =
         debian_packages("bookworm", &["containernetworking-plugins"])?.join("usr/lib/cni");
     let coredns = conda_packages(&["coredns==1.8.4"])?.join("bin/coredns");
     let bridge = bridge_address(node);
-    // The plugin's `isGateway` would do this too, but it also writes a sysctl.
-    let script = format!(
-        "ip link add pods address 02:00:00:00:00:01 type bridge; ip address add {bridge}/26 dev pods; ip link set pods up"
+    let (first, length) = pod_range(node, nodes);
+    // The plugin's `isGateway` would do this too, but /proc/sys is read-only inside the node.
+    let mut script = format!(
+        "ip link add pods address 02:00:00:00:00:01 type bridge; ip address add {bridge}/{length} dev pods
+        ip link set pods up; echo 1 >/proc/sys/net/ipv4/ip_forward"
     );
+    for other in nodes.iter().filter(|it| it.index != node.index) {
+        let (first, length) = pod_range(other, nodes);
+        script += &format!("; ip route add {first}/{length} via {}", other.address);
+    }
     node.in_network(["sh", "-ec", &script]).ok()?;
-    let ipam = json!({"type": "host-local", "subnet": format!("{}/26", address(node, 192))});
+    // etcd finds its default peer URL through the default route.
+    let route = json!({"dst": "0.0.0.0/0", "gw": bridge});
+    let ipam =
+        json!({"type": "host-local", "subnet": format!("{first}/{length}"), "routes": [route]});
     let network = json!({"cniVersion": "1.0.0", "name": "lab", "plugins": [{"type": "bridge", "bridge": "pods", "ipam": ipam}]});
     let runtime = files::read(node.host_path(CONFIG))?
         + &format!("[plugins.\"io.containerd.cri.v1.runtime\".cni]\nbin_dirs = [{plugins:?}]\n");

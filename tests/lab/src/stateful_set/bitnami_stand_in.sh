@@ -34,13 +34,27 @@ if [ -n "${ETCD_INITIAL_CLUSTER_STATE:-}" ]; then
         echo "${entry%%,*}" >"$data/member_id"
     ) &
 elif [ -d "$data/member" ] && peers get key >/dev/null 2>&1; then
-    echo "Cluster is healthy"
+    echo "==> Cluster is healthy"
     # The trial's log is hidden, and the script hangs if etcd crashes.
     etcd >/tmp/trial 2>&1 &
     until grep -Eq 'established TCP streaming|permanently removed' /tmp/trial; do sleep 1; done
+    # This file on the volume stands for `image.debug`.
+    [ ! -e "${data%/*}/debug" ] || { cat /tmp/trial; sleep 10; }
     kill $!
     wait
     ! grep -q 'permanently removed' /tmp/trial || erase_and_join
 fi
-echo "** Starting etcd **"
+# With a root password, the real script queries its own member on the first pod. A learner rejects that.
+if [ -e "${data%/*}/query" ]; then
+    echo "==> Enabling etcd authentication"
+    etcd >/dev/null 2>&1 &
+    tries=0
+    until etcdctl --user "root:$password" --command-timeout 1s member list >/dev/null 2>&1; do
+        [ $((tries += 1)) -lt 30 ] || exit 1
+        sleep 1
+    done
+    kill $!
+    wait
+fi
+echo "==> ** Starting etcd **"
 exec etcd

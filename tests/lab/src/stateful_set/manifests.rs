@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The objects of each shape of StatefulSet. All of them meet the `restricted` Pod Security level.
+//! The objects of each shape of StatefulSet. All but one meet the `restricted` Pod Security level.
 
 use serde_json::{Value, json};
 
@@ -24,9 +24,19 @@ pub enum Shape {
     Chart9,
     /// A stand-in for Bitnami's charts 11 and 12, with authentication.
     Chart12,
+    /// Like `Plain`, with a host path in place of a claim. It needs the `privileged` level.
+    HostPath,
+    /// Like `Plain` with Karmada's addresses: only the Service for clients, and no flag for the peer URL.
+    Karmada,
+    /// Like `Tls`, with the label and the authentication of the chart kamaji-etcd.
+    Kamaji,
 }
 
 impl Shape {
+    pub(super) fn has_tls(self) -> bool {
+        matches!(self, Self::Tls | Self::Kamaji)
+    }
+
     pub(super) fn is_stand_in(self) -> bool {
         matches!(self, Self::Chart9 | Self::Chart12)
     }
@@ -46,16 +56,21 @@ impl StatefulSet<'_> {
     pub(super) fn objects(&self, secret: &Value) -> Value {
         let (namespace, labels, metadata) = (
             &self.namespace,
-            json!({"app": "etcd"}),
+            json!({"app": if self.shape == Shape::Kamaji { "kamaji-etcd" } else { "etcd" }}),
             json!({"name": "etcd"}),
         );
         let peers = Vec::from_iter(
             (0..self.replicas).map(|it| format!("etcd-{it}={}", self.url(it, 2380))),
         );
+        let level = if self.shape == Shape::HostPath {
+            "privileged"
+        } else {
+            "restricted"
+        };
         let mut objects = json!([
             {"apiVersion": "v1", "kind": "Namespace", "metadata": {
                 "name": namespace,
-                "labels": {"pod-security.kubernetes.io/enforce": "restricted"},
+                "labels": {"pod-security.kubernetes.io/enforce": level},
             }},
             {"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": secret},
             {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"ETCD_INITIAL_CLUSTER": peers.join(",")}},
@@ -66,17 +81,11 @@ impl StatefulSet<'_> {
                 "ports": [{"port": 2379}],
             }},
         ]);
-        let node = json!({"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["n1"]}]});
-        append(&mut objects, (0..self.replicas).map(|member| {
-json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": format!("{namespace}-{member}")}, "spec": {
-                    "capacity": {"storage": "1Gi"},
-                    "accessModes": ["ReadWriteOnce"],
-                    "claimRef": {"namespace": namespace, "name": format!("data-etcd-{member}")},
-                    "local": {"path": self.node_path(member)},
-                    "nodeAffinity": {"required": {"nodeSelectorTerms": [node]}},
-                }})
-}));
-        let set = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata, "spec": {
+        append(
+            &mut objects,
+            (0..self.replicas).map(|member| self.persistent_volume(member)),
+        );
+        let mut set = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata, "spec": {
             "serviceName": "etcd",
             "replicas": self.replicas,
             "podManagementPolicy": "Parallel",
@@ -92,8 +101,30 @@ json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": form
                 "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
             }],
         }});
+        if self.shape == Shape::HostPath {
+            let pod = &mut set["spec"]["template"]["spec"];
+            append(
+                &mut pod["volumes"],
+                [json!({"name": "data", "hostPath": {"path": self.node_path(0)}})],
+            );
+            pod["securityContext"] = json!({});
+            set["spec"]["volumeClaimTemplates"] = json!([]);
+        }
         append(&mut objects, [set]);
         json!({"apiVersion": "v1", "kind": "List", "items": objects})
+    }
+
+    /// The PersistentVolume of a member, for which `Self::volume` must exist.
+    pub fn persistent_volume(&self, member: usize) -> Value {
+        let node = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": [self.node_of(member).name]});
+        let metadata = json!({"name": format!("{}-{member}", self.namespace)});
+        json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": metadata, "spec": {
+            "capacity": {"storage": "1Gi"},
+            "accessModes": ["ReadWriteOnce"],
+            "claimRef": {"namespace": self.namespace, "name": format!("data-etcd-{member}")},
+            "local": {"path": self.node_path(member)},
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [node]}]}},
+        }})
     }
 
     fn settings(&self) -> Vec<String> {
@@ -112,7 +143,7 @@ json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": form
             "election-timeout=2000".to_owned(),
         ];
         let own: &[&str] = match self.shape {
-            Shape::Plain | Shape::Tls => &[
+            Shape::Plain | Shape::Tls | Shape::HostPath | Shape::Karmada | Shape::Kamaji => &[
                 "data-dir=/data",
                 "wal-dir=/data/wal",
                 "initial-cluster-state=new",
@@ -130,7 +161,14 @@ json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": form
             ],
         };
         settings.extend(own.iter().map(|it| (*it).to_owned()));
-        if self.shape == Shape::Tls {
+        if self.shape == Shape::Karmada {
+            settings.retain(|it| !it.contains("advertise"));
+            settings.push(format!(
+                "advertise-client-urls=http://etcd.{}.svc.cluster.local:2379",
+                self.namespace
+            ));
+        }
+        if self.shape.has_tls() {
             for setting in [
                 "client-cert-auth=true",
                 "trusted-ca-file=/secret/ca",
@@ -175,7 +213,7 @@ json!({"name": format!("ETCD_{}", name.to_uppercase().replace('-', "_")), "value
             container["args"] = settings.iter().map(|it| format!("--{it}")).collect();
         }
         match self.shape {
-            Shape::Tls => container["volumeMounts"][0]["subPath"] = json!("data"),
+            Shape::Tls | Shape::Kamaji => container["volumeMounts"][0]["subPath"] = json!("data"),
             Shape::Quota => container["livenessProbe"] = probe("/health"),
             Shape::Chart9 => {
                 container["lifecycle"] = json!({"preStop": {"exec": {"command": [STOP_HOOK]}}});
@@ -185,7 +223,7 @@ json!({"name": format!("ETCD_{}", name.to_uppercase().replace('-', "_")), "value
                     [json!({"name": "ETCD_ROOT_PASSWORD", "valueFrom": password})],
                 );
             }
-            Shape::Plain | Shape::Chart12 => {}
+            Shape::Plain | Shape::Chart12 | Shape::HostPath | Shape::Karmada => {}
         }
         container
     }

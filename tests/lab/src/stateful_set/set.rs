@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::manifests::{PASSWORD, STAND_IN_IMAGE, STOP_HOOK, Shape};
 use crate::etcd::{CertificateFor, Pki, tar_of};
-use crate::{Lab, LabError, PATIENCE, Result, Run, files, until};
+use crate::{Lab, LabError, Node, PATIENCE, Result, Run, files, until};
 
 /// The StatefulSet `etcd`, in a namespace of its own.
 #[derive(Debug)]
@@ -72,7 +72,27 @@ impl<'a> StatefulSet<'a> {
                 .ok()?;
             set.etcdctl()?.args(["auth", "enable"]).ok()?;
         }
+        if shape == Shape::Kamaji {
+            set.add_root_certificate(&pki)?;
+        }
         Ok(set)
+    }
+
+    /// Enables authentication, with a certificate for `root` in a Secret that no pod mounts.
+    fn add_root_certificate(&self, pki: &Pki) -> Result<()> {
+        pki.issue("root", &CertificateFor::client("root", None))?;
+        let mut secret = self
+            .kubectl()
+            .args(["create", "secret", "tls", "etcd-root-client-certs"]);
+        for (name, path) in [("cert", pki.certificate("root")), ("key", pki.key("root"))] {
+            files::copy(&path, self.lab.node(0).host_path(&self.node_path(name)))?;
+            secret = secret.arg(format!("--{name}")).arg(path);
+        }
+        secret.ok()?;
+        self.etcdctl()?
+            .args(["user", "add", "root", "--no-password"])
+            .ok()?;
+        self.etcdctl()?.args(["auth", "enable"]).ok().map(drop)
     }
 
     fn load_stand_in(&self) -> Result<()> {
@@ -95,7 +115,10 @@ impl<'a> StatefulSet<'a> {
         );
         let digest = BuildHasherDefault::<DefaultHasher>::new().hash_one(text);
         let layer = tar_of(&format!("stand-in-{}-{digest:x}", etcd.version), &programs)?;
-        crate::kubeadm::load_image(self.lab.node(0), &layer, STAND_IN_IMAGE, "/start")
+        for node in self.lab.nodes() {
+            crate::kubeadm::load_image(node, &layer, STAND_IN_IMAGE, "/start")?;
+        }
+        Ok(())
     }
 
     pub(super) fn node_path(&self, name: impl Display) -> String {
@@ -104,19 +127,26 @@ impl<'a> StatefulSet<'a> {
 
     /// The root of a member's volume, on the host.
     pub fn volume(&self, member: usize) -> PathBuf {
-        self.lab.node(0).host_path(&self.node_path(member))
+        self.node_of(member).host_path(&self.node_path(member))
+    }
+
+    /// The node that has a member's volume.
+    pub fn node_of(&self, member: usize) -> &Node {
+        self.lab.node(member % self.lab.nodes().len())
     }
 
     /// A member's data directory, on the host.
     pub fn data_dir(&self, member: usize) -> PathBuf {
         match self.shape {
-            Shape::Plain | Shape::Quota => self.volume(member),
-            _ => self.volume(member).join("data"),
+            Shape::Tls | Shape::Kamaji | Shape::Chart9 | Shape::Chart12 => {
+                self.volume(member).join("data")
+            }
+            _ => self.volume(member),
         }
     }
 
     pub(super) fn scheme(&self) -> &'static str {
-        if self.shape == Shape::Tls {
+        if self.shape.has_tls() {
             "https"
         } else {
             "http"
@@ -151,12 +181,12 @@ impl<'a> StatefulSet<'a> {
             .run([&self.lab.binaries().etcdctl])?
             .args(["--endpoints", endpoints]);
         Ok(match self.shape {
-            Shape::Tls => etcdctl.args(
+            Shape::Tls | Shape::Kamaji => etcdctl.args(
                 [("cacert", "ca"), ("cert", "cert"), ("key", "key")]
                     .map(|(flag, name)| format!("--{flag}={}", self.node_path(name))),
             ),
             Shape::Chart9 | Shape::Chart12 => etcdctl.arg(format!("--user=root:{PASSWORD}")),
-            Shape::Plain | Shape::Quota => etcdctl,
+            Shape::Plain | Shape::Quota | Shape::HostPath | Shape::Karmada => etcdctl,
         })
     }
 
@@ -172,23 +202,25 @@ impl<'a> StatefulSet<'a> {
 
     /// Suspends the members, changes each data directory, and kills them. No preStop hook runs.
     pub fn crash(&self, members: &[usize], change: impl Fn(&Path) -> Result<()>) -> Result<()> {
-        let node = self.lab.node(0);
-        let mut ids = Vec::new();
+        let mut processes = Vec::new();
         for member in members {
-            let hosts = format!("etcd-{member}.etcd.{}.svc", self.namespace);
-            let script = r#"for id in $(pgrep -x etcd); do grep -qF "$0" /proc/$id/root/etc/hosts && echo $id && exit; done"#;
-            ids.push(
-                node.run(["sh", "-c", script, &hosts])?
-                    .ok()?
-                    .trim()
-                    .to_owned(),
+            let (node, hosts) = (
+                self.node_of(*member),
+                format!("etcd-{member}.etcd.{}.svc", self.namespace),
             );
+            let script = r#"for id in $(pgrep -x etcd); do grep -qF "$0" /proc/$id/root/etc/hosts && echo $id && exit; done"#;
+            let id = node.run(["sh", "-c", script, &hosts])?.ok()?;
+            processes.push((node, id.trim().to_owned()));
         }
-        node.run(["kill", "-STOP"])?.args(&ids).ok()?;
+        let signal = |name| {
+            let mut all = processes.iter();
+            all.try_for_each(|(node, id)| node.run(["kill", name, id])?.ok().map(drop))
+        };
+        signal("-STOP")?;
         members
             .iter()
             .try_for_each(|member| change(&self.data_dir(*member)))?;
-        node.run(["kill", "-KILL"])?.args(&ids).ok().map(drop)
+        signal("-KILL")
     }
 
     /// Makes the members panic with `freepages` at each start.

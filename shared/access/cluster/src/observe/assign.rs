@@ -60,6 +60,16 @@ pub(crate) fn assign(
         let name = process.config.get("name");
         let label = name.unwrap_or(&process.name).to_owned();
         let mut client_urls = client_endpoints(&process);
+        // A pod that advertises only its Service is asked at the host of its peer URL.
+        if process.replica().is_some() {
+            let peers = model::url::hosts(&process.config.urls("initial-advertise-peer-urls"));
+            if let Some((client, host)) = client_urls.first().zip(peers.into_iter().next()) {
+                client_urls.push(Endpoint {
+                    host,
+                    ..client.clone()
+                });
+            }
+        }
         // A loopback address identifies a process only if there is no other.
         if is_only_process {
             client_urls.extend(etcd_api::config::endpoints_or_loopback(&process.config));
@@ -261,8 +271,8 @@ fn common_client_port(list: &[ListedMember]) -> u16 {
     }
 }
 
-/// Returns each member's endpoints. An endpoint that several members advertise is dropped if the member also
-/// has a unique endpoint. Helm charts let every member advertise the Service, which leads to any member.
+/// Returns each member's endpoints. Helm charts let every member advertise the Service, which leads to any member.
+/// So an endpoint that several advertise is dropped. If a member has no other, it gets the host of its peer URL.
 pub(crate) fn endpoints_by_member(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
     let port = common_client_port(list);
     let mut by_member: Vec<Vec<Endpoint>> =
@@ -271,11 +281,18 @@ pub(crate) fn endpoints_by_member(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
     for endpoint in by_member.iter().flatten() {
         *advertiser_counts.entry(endpoint.authority()).or_default() += 1;
     }
-    for endpoints in &mut by_member {
+    for (member, endpoints) in list.iter().zip(&mut by_member) {
         let is_unshared =
             |endpoint: &Endpoint| advertiser_counts.get(&endpoint.authority()) == Some(&1);
         if endpoints.iter().any(is_unshared) {
             endpoints.retain(is_unshared);
+        } else if let Some(peer) = peer_endpoints(member).pop()
+            && !is_loopback_or_wildcard(&peer.host)
+        {
+            endpoints.truncate(1);
+            for endpoint in endpoints {
+                endpoint.host.clone_from(&peer.host);
+            }
         }
     }
     by_member
@@ -322,6 +339,21 @@ mod tests {
 
     const SERVICE: &str = "http://etcd.databases.svc:2379";
 
+    #[test]
+    fn a_member_that_advertises_only_the_service_is_asked_at_its_own_name() {
+        let mut members = list().members;
+        for member in &mut members {
+            member.client_urls = vec![SERVICE.to_owned()];
+        }
+        for (member, endpoints) in members.iter().zip(endpoints_by_member(&members)) {
+            let expected = member.peer_urls[0].replace(":2380", ":2379");
+            assert_eq!(
+                Vec::from_iter(endpoints.iter().map(Endpoint::to_string)),
+                [expected]
+            );
+        }
+    }
+
     /// Returns members that also advertise the Service, as in Helm charts.
     fn list() -> ReferenceList {
         ReferenceList {
@@ -367,12 +399,6 @@ mod tests {
             .collect();
         let expected = [1, 2, 3].map(|id| vec![format!("http://etcd-{id}.headless:2379")]);
         assert_eq!(client_urls, expected);
-        // A shared endpoint is kept if the members have no other.
-        let mut only = list().members;
-        for member in &mut only {
-            member.client_urls.remove(0);
-        }
-        assert_eq!(endpoints_by_member(&only)[2][0].to_string(), SERVICE);
     }
 
     #[test]

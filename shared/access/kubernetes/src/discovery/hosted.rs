@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::Pod;
+use serde_json::Value;
 
 use super::observe::{Selection, application_pods};
 use crate::client::kubeconfig::is_non_interactive;
@@ -48,26 +49,31 @@ async fn stateful_sets(
     target: &KubeTarget,
     namespace: Option<&str>,
 ) -> Result<BTreeSet<Selection>, KubeError> {
+    let sets = etcd_stateful_sets(target, namespace).await?;
+    let selections = sets.iter().map(|set| {
+        let [namespace, stateful_set] =
+            ["namespace", "name"].map(|field| set["metadata"][field].as_str().map(str::to_owned));
+        Selection {
+            namespace,
+            stateful_set,
+        }
+    });
+    Ok(selections.collect())
+}
+
+/// Lists the StatefulSets that have an etcd container.
+pub(crate) async fn etcd_stateful_sets(
+    target: &KubeTarget,
+    namespace: Option<&str>,
+) -> Result<Vec<Value>, KubeError> {
     let scope = namespace
         .map(|it| format!("/namespaces/{it}"))
         .unwrap_or_default();
     let list = get(target, &format!("/apis/apps/v1{scope}/statefulsets")).await?;
-    let sets = list["items"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter(|set| {
-            serde_json::from_str::<Pod>(&set["spec"]["template"].to_string())
-                .is_ok_and(|pod| etcd_container(&pod).is_some())
-        });
-    Ok(sets
-        .map(|set| {
-            let [namespace, stateful_set] = ["namespace", "name"]
-                .map(|field| set["metadata"][field].as_str().map(str::to_owned));
-            Selection {
-                namespace,
-                stateful_set,
-            }
-        })
-        .collect())
+    let mut sets = list["items"].as_array().cloned().unwrap_or_default();
+    sets.retain(|set| {
+        serde_json::from_str::<Pod>(&set["spec"]["template"].to_string())
+            .is_ok_and(|pod| etcd_container(&pod).is_some())
+    });
+    Ok(sets)
 }

@@ -11,6 +11,7 @@ mod sources;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use hosted::etcd_stateful_sets;
 pub use hosted::{hosted_clusters, hosted_clusters_for_completion};
 pub use node_names::etcd_node_names;
 pub use observe::{ApiDiscovery, Selection, observe};

@@ -56,7 +56,18 @@ impl EtcdDeployment {
         pods: Vec<EtcdPod>,
     ) -> Self {
         let mut endpoints: Vec<Endpoint> = Vec::new();
-        for endpoint in pods.iter().flat_map(|p| p.endpoints(DEFAULT_CLIENT_PORT)) {
+        // A Service that every pod advertises leads to any of them.
+        let is_service = |endpoint: &Endpoint| {
+            placement == Placement::Pods
+                && pods.len() > 1
+                && pods.iter().all(|pod| pod.hosts().contains(&endpoint.host))
+        };
+        let all = Vec::from_iter(pods.iter().flat_map(|p| p.endpoints(DEFAULT_CLIENT_PORT)));
+        let has_others = !all.iter().all(is_service);
+        for endpoint in all {
+            if has_others && is_service(&endpoint) {
+                continue;
+            }
             if !endpoints.contains(&endpoint) {
                 endpoints.push(endpoint);
             }

@@ -201,6 +201,7 @@ pub(crate) fn etcd_pod_with_container(
     );
     environment
         .retain(|name, value| command_line::is_resolved(value) && !name.contains("PASSWORD"));
+    add_default_peer_urls(&mut config);
     let launcher = Launcher::of(container, &config);
     let status = pod.status.as_ref();
     let etcd_status = status
@@ -260,6 +261,20 @@ pub(crate) fn etcd_pod_with_container(
         etcd.add_replica_facts(pod, etcd_status);
     }
     Some(etcd)
+}
+
+/// Without this flag, etcd advertises the pod's address, and accepts any name for it in `--initial-cluster`.
+/// That name then becomes the member's peer URL.
+fn add_default_peer_urls(config: &mut EtcdConfig) {
+    const FLAG: &str = "initial-advertise-peer-urls";
+    let (entries, prefix) = (
+        config.urls("initial-cluster"),
+        format!("{}=", config.name()),
+    );
+    let own = Vec::from_iter(entries.iter().filter_map(|it| it.strip_prefix(&prefix)));
+    if config.get(FLAG).is_none() && !own.is_empty() {
+        config.defaults.insert(FLAG.to_owned(), own.join(","));
+    }
 }
 
 /// Extracts the pod's status. `events` stays empty, because they need a separate request.

@@ -15,6 +15,13 @@ use super::command_line::{Expander, expand_variables};
 pub(crate) const STOPPED_SUFFIX: &str = "#stopped-by-kubectl-etcd";
 /// Holds the restart count with which the container first runs after a repair. Earlier crashes are not reported.
 pub(crate) const FIRST_RUN_ANNOTATION: &str = "kubectl-etcd/first-run";
+/// The reasons with which a container waits for its image, or for an object that its variables name.
+pub(crate) const START_ERRORS: [&str; 4] = [
+    "ErrImagePull",
+    "ImagePullBackOff",
+    "ErrImageNeverPull",
+    "CreateContainerConfigError",
+];
 const BITNAMI_DATA_DIR: &str = "/bitnami/etcd/data";
 
 /// What the container runs in order to start etcd.
@@ -58,18 +65,20 @@ impl Launcher {
         }
     }
 
-    /// Whether the container's log shows that any script has ended. Bitnami's runs etcd before that, with a hidden log.
+    /// Whether the container's log shows that any script has ended. Bitnami's runs etcd before that. The log of
+    /// that trial is hidden, unless `image.debug` is set.
     pub fn has_reached_etcd(&self, log: &[String]) -> bool {
-        let is_etcd = |line: &String| {
-            line.starts_with("{\"level\"")
-                || line.contains(" | ")
-                || line.contains("** Starting etcd **")
-        };
-        matches!(self, Self::Etcd(_))
-            || log
-                .iter()
-                .rfind(|line| !line.trim().is_empty())
-                .is_some_and(is_etcd)
+        if matches!(self, Self::Etcd(_)) {
+            return true;
+        }
+        // Each message of Bitnami's scripts has this arrow.
+        if *self == Self::Bitnami
+            && let Some(message) = log.iter().rfind(|line| line.contains("==> "))
+        {
+            return message.contains("** Starting etcd **");
+        }
+        let last = log.iter().rfind(|line| !line.trim().is_empty());
+        last.is_some_and(|line| line.starts_with("{\"level\"") || line.contains(" | "))
     }
 }
 
@@ -193,9 +202,12 @@ impl EtcdPod {
         if let Some((count, first)) = process.restart_count.zip(first_run) {
             process.restart_count = Some(count.saturating_sub(first));
             if count < first && process.state != ProcessState::Running {
-                (replica.control, process.state, process.error) =
-                    (PodControl::Starting, ProcessState::Created, None);
-                "waiting for the kubelet".clone_into(&mut process.state_text);
+                (replica.control, process.state) = (PodControl::Starting, ProcessState::Created);
+                // Any other reason is left over from the stop, or from the crashes before it.
+                if !START_ERRORS.contains(&process.state_text.as_str()) {
+                    process.error = None;
+                    "waiting for the kubelet".clone_into(&mut process.state_text);
+                }
             }
             if count < first || count == first && process.state == ProcessState::Running {
                 (

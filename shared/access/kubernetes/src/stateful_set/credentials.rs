@@ -13,6 +13,7 @@ use super::requests::get;
 use crate::model::command_line::environment;
 use crate::model::pod::{etcd_container, resolved_pod};
 use crate::model::references::{References, Source};
+use crate::model::replica::stateful_set_name;
 use crate::{EtcdPod, KubeTarget};
 
 const PASSWORD: &str = "ETCD_ROOT_PASSWORD";
@@ -65,7 +66,7 @@ pub(crate) async fn read_references(
     let credentials = match resolved_pod(first, &reader.references) {
         Some(etcd) => Credentials {
             root_password: reader.password(first, &etcd).await,
-            tls: reader.certificates(&etcd).await,
+            tls: reader.certificates(first, &etcd).await,
         },
         None => Credentials::default(),
     };
@@ -149,7 +150,20 @@ impl Reader<'_> {
         ))
     }
 
-    async fn certificates(&mut self, pod: &EtcdPod) -> Option<(TlsMaterial, String)> {
+    /// The chart kamaji-etcd enables authentication, and keeps the certificate of `root` where no pod mounts it.
+    async fn root_certificate(&mut self, pod: &Pod) -> Option<[(String, String); 2]> {
+        let mut labels = pod.metadata.labels.iter().flatten();
+        if !labels.any(|(_, value)| value == "kamaji-etcd") {
+            return None;
+        }
+        let source = Source::Secret(format!("{}-root-client-certs", stateful_set_name(pod)?));
+        self.load(&source).await;
+        let values = self.references.0.get(&source)?;
+        let read = |key| Some((values.get(key)?.clone(), source.to_string()));
+        Some([read("tls.crt")?, read("tls.key")?])
+    }
+
+    async fn certificates(&mut self, object: &Pod, pod: &EtcdPod) -> Option<(TlsMaterial, String)> {
         let config = &pod.process.config;
         // The client port may not trust the CA of the peers.
         let has_peer_ca = config.get("peer-trusted-ca-file") != config.get("trusted-ca-file");
@@ -162,6 +176,7 @@ impl Reader<'_> {
                 && let Some(cert) = self.file(pod, &cert).await
                 && let Some(key) = self.file(pod, &key).await
             {
+                let [cert, key] = self.root_certificate(object).await.unwrap_or([cert, key]);
                 let source = cert.1.clone();
                 let [ca, cert, key] = [ca, cert, key].map(|(text, origin)| {
                     Some(Pem {

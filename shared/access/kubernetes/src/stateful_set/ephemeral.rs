@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use super::member_pod::named;
 use super::{MemberPod, PodError, PodState, shell};
 use crate::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, PROGRAM, manifest};
+use crate::model::replica::START_ERRORS;
 use crate::model::{Launcher, Mount};
 use crate::pods::{ContainerRef, exec_agent};
 
@@ -58,7 +59,34 @@ impl PodState {
         )
     }
 
-    fn ephemeral_state(&self, name: &str) -> &Value {
+    /// It has the member's pull policy, because AlwaysPullImages would otherwise reject the stop.
+    pub(super) fn helper_container(&self, name: &str, path: &str) -> Value {
+        let shell: &[&str] = if self.has_shell() {
+            &["sh", "-c", AWAIT_HELPER]
+        } else {
+            &[]
+        };
+        let command = [shell, &[path, "idle", IDLE_SECONDS, "--", "release", path]].concat();
+        let mounts = BTreeMap::from_iter(
+            self.etcd
+                .mounts
+                .iter()
+                .map(|it| (root(it), &it.volume.name)),
+        );
+        let mounts = Vec::from_iter(
+            mounts
+                .iter()
+                .map(|(path, name)| json!({"name": name, "mountPath": path})),
+        );
+        json!({"name": name, "imagePullPolicy": self.pull_policy(), "command": command, "volumeMounts": mounts})
+    }
+
+    pub(super) fn ephemeral_containers(&self) -> &[Value] {
+        let containers = self.object["spec"]["ephemeralContainers"].as_array();
+        containers.map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn ephemeral_state(&self, name: &str) -> &Value {
         &named(&self.object["status"]["ephemeralContainerStatuses"], name)["state"]
     }
 }
@@ -72,9 +100,7 @@ impl MemberPod {
     ) -> Result<Arc<dyn Machine>, PodError> {
         let state = self.state().await?;
         let path = state.helper_path(helper);
-        let existing = state.object["spec"]["ephemeralContainers"]
-            .as_array()
-            .map_or(&[][..], Vec::as_slice);
+        let existing = state.ephemeral_containers();
         let usable = existing
             .iter()
             .filter(|it| it["command"].to_string().contains(&path))
@@ -99,19 +125,10 @@ impl MemberPod {
         };
         let start = async {
             if usable.is_none() {
-                self.add_container(&state, &name, &path, "").await?;
+                self.add_container(&state, state.helper_container(&name, &path), "")
+                    .await?;
             }
-            self.wait("the ephemeral container runs", |now| {
-                match now.ephemeral_state(&name) {
-                    _ if now.uid() != state.uid() => Some(Err(PodError::Deleted)),
-                    found if found["running"].is_object() => Some(Ok(())),
-                    found => [&found["terminated"], &found["waiting"]["message"]]
-                        .iter()
-                        .find(|it| !it.is_null())
-                        .map(|why| Err(PodError::Helper(why.to_string()))),
-                }
-            })
-            .await
+            self.wait_for_container(&state, &name, "running").await
         };
         // A pod that could not be removed is reported when the command ends.
         let (started, _) = tokio::join!(start, async { copier?.remove().await.ok() });
@@ -125,32 +142,43 @@ impl MemberPod {
         Ok(exec_agent(&self.api, &container, &command, TIMEOUT).await?)
     }
 
-    pub(super) async fn add_container(
+    /// Waits until an ephemeral container has the state `goal`, or fails to start.
+    pub(super) async fn wait_for_container(
         &self,
         state: &PodState,
         name: &str,
-        path: &str,
+        goal: &str,
+    ) -> Result<(), PodError> {
+        self.wait("the ephemeral container has started", |now| {
+            let found = now.ephemeral_state(name);
+            let waiting = &found["waiting"];
+            let [reason, message] = ["reason", "message"].map(|it| waiting[it].as_str());
+            if now.uid() != state.uid() {
+                Some(Err(PodError::Deleted))
+            } else if found[goal].is_object() {
+                Some(Ok(()))
+            } else if let Some(reason) = reason.filter(|it| START_ERRORS.contains(it)) {
+                Some(Err(PodError::CannotStart(format!(
+                    "{reason}: {}",
+                    message.unwrap_or_default()
+                ))))
+            } else if found["terminated"].is_object() {
+                Some(Err(PodError::Helper(found["terminated"].to_string())))
+            } else {
+                message.map(|why| Err(PodError::Helper(why.to_owned())))
+            }
+        })
+        .await
+    }
+
+    /// Adds an ephemeral container with the member's image and user.
+    pub(super) async fn add_container(
+        &self,
+        state: &PodState,
+        mut container: Value,
         query: &str,
     ) -> Result<(), PodError> {
-        let shell: &[&str] = if state.has_shell() {
-            &["sh", "-c", AWAIT_HELPER]
-        } else {
-            &[]
-        };
-        let command = [shell, &[path, "idle", IDLE_SECONDS, "--", "release", path]].concat();
-        let mounts = BTreeMap::from_iter(
-            state
-                .etcd
-                .mounts
-                .iter()
-                .map(|it| (root(it), &it.volume.name)),
-        );
-        let mounts = Vec::from_iter(
-            mounts
-                .iter()
-                .map(|(path, name)| json!({"name": name, "mountPath": path})),
-        );
-        let mut container = json!({"name": name, "image": state.image(), "imagePullPolicy": "IfNotPresent", "command": command, "volumeMounts": mounts});
+        container["image"] = state.image().into();
         if let Some(context) = state.container().get("securityContext") {
             container["securityContext"] = context.clone();
         }
@@ -196,13 +224,24 @@ impl MemberPod {
             ..HelperPodSpec::default()
         };
         let volume = named(&state.object["spec"]["volumes"], &data.volume.name);
-        let pod = manifest::pod_beside(
+        let mut pod = manifest::pod_beside(
             &spec,
             &state.object["spec"],
             state.container(),
             volume,
             &root(data),
         );
+        // A LimitRange can reject its tiny request. The defaults of that range, or the member's own, then fit.
+        if self.try_create(&pod).await.is_err() {
+            for resources in [&json!({}), &state.container()["resources"]] {
+                let mut other = pod.clone();
+                other["spec"]["containers"][0]["resources"] = resources.clone();
+                if self.try_create(&other).await.is_ok() {
+                    pod = other;
+                    break;
+                }
+            }
+        }
         let failed = |error| match error {
             HelperPodError::NotAdmitted { message, .. } => PodError::NotAdmitted {
                 what: "the pod that copies the node helper",

@@ -3,10 +3,11 @@
 //! Describes the StatefulSet of some pods, and decides whether the plugins may change them.
 
 use k8s_openapi::api::core::v1::{Container, Pod};
-use model::{Distribution, Exclusion, StatefulSetFacts};
+use model::{Distribution, Exclusion, Reconciler, StatefulSetFacts};
 use serde_json::Value;
 
 use super::requests::get;
+use super::volumes;
 use crate::model::pod::etcd_container;
 use crate::model::replica::stateful_set_name;
 use crate::model::{EtcdDeployment, Launcher};
@@ -45,8 +46,8 @@ pub(crate) async fn describe(
     if facts.exclusion.is_none() {
         deployment.distribution = Some(Distribution::StatefulSet);
     }
-    for pod in &mut deployment.pods {
-        let Some(status) = &mut pod.process.pod else {
+    for pod in &deployment.pods {
+        let Some(status) = &pod.process.pod else {
             continue;
         };
         if !status.unknown_settings.is_empty() {
@@ -56,20 +57,8 @@ pub(crate) async fn describe(
                 status.unknown_settings.join(", ")
             ));
         }
-        if status.phase == "Pending"
-            && let Some(replica) = &mut status.replica
-            && let Some(claim) = &replica.claim
-            && let Ok(claim) = get(target, &format!("{core}/persistentvolumeclaims/{claim}")).await
-        {
-            replica.unbound_phase = Some(
-                claim["status"]["phase"]
-                    .as_str()
-                    .unwrap_or("missing")
-                    .to_owned(),
-            )
-            .filter(|it| it != "Bound");
-        }
     }
+    volumes::describe(target, &namespace, &mut deployment.pods).await;
     Some(StatefulSetFacts {
         namespace,
         name,
@@ -92,6 +81,7 @@ pub(super) fn from_objects(
     let mut facts = StatefulSetFacts {
         replicas,
         starts_pods_in_order: spec["podManagementPolicy"] != "Parallel",
+        reconciler: reconciler(set).or(reconciler(service)),
         ..Default::default()
     };
     for position in 0..replicas.min(100) {
@@ -148,6 +138,45 @@ pub(super) fn from_objects(
             .find_map(|(pod, member)| exclusion(pod, member)),
     };
     facts
+}
+
+/// Each of these tools marks the objects that it applies.
+fn reconciler(object: &Value) -> Option<Reconciler> {
+    for (field, key, tool) in [
+        (
+            "labels",
+            "kustomize.toolkit.fluxcd.io/name",
+            Reconciler::FluxKustomization,
+        ),
+        (
+            "labels",
+            "helm.toolkit.fluxcd.io/name",
+            Reconciler::FluxHelmRelease,
+        ),
+        ("labels", "argocd.argoproj.io/instance", Reconciler::ArgoCd),
+        (
+            "annotations",
+            "argocd.argoproj.io/tracking-id",
+            Reconciler::ArgoCd,
+        ),
+    ] {
+        if !object["metadata"][field][key].is_null() {
+            return Some(tool);
+        }
+    }
+    None
+}
+
+/// Bitnami's `run.sh` passes a file in this directory to etcd. Its set-up generates one from the variables.
+fn has_bitnami_config_file(member: &EtcdPod) -> bool {
+    const DIRECTORY: &str = "/opt/bitnami/etcd/conf";
+    // The chart mounts an empty directory there, because the root file system is read-only.
+    let mut mounts = member.mounts.iter();
+    let is_mounted =
+        mounts.any(|it| it.path.starts_with(DIRECTORY) && it.volume.empty_dir.is_none());
+    let mut names = member.environment.keys();
+    member.launcher == Launcher::Bitnami
+        && (is_mounted || names.any(|it| it.starts_with("ETCD_CFG_") || it == "ETCD_CONF_FILE"))
 }
 
 /// The command of the preStop hook, unless that only waits.
@@ -235,7 +264,7 @@ fn exclusion(pod: &Pod, member: &EtcdPod) -> Option<Exclusion> {
             "its preStop hook may remove the member or its data".to_owned()
         } else if is_unknown_script {
             "it starts etcd with a script whose effects are unknown".to_owned()
-        } else if config.config_file.is_some() {
+        } else if config.config_file.is_some() || has_bitnami_config_file(member) {
             "etcd takes its settings from a configuration file".to_owned()
         } else if let Some(setting) = unknown {
             format!("{setting} could not be resolved")

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use http::Method;
 use k8s_openapi::api::core::v1::Pod;
+use model::PodControl;
 use serde_json::{Value, json};
 
 use super::facts::stop_hook;
@@ -31,6 +32,8 @@ pub enum PodError {
     NotAdmitted { what: &'static str, message: String },
     #[error("the node helper could not start: {0}")]
     Helper(String),
+    #[error("the kubelet cannot start a container like etcd's own: {0}")]
+    CannotStart(String),
     #[error("timed out waiting until {0}")]
     TimedOut(&'static str),
     #[error("the pod was deleted meanwhile")]
@@ -81,7 +84,24 @@ impl PodState {
             && ended.is_some_and(|it| jiff::Timestamp::now().duration_since(it).as_mins() < 10)
     }
 
-    fn stopped_image(&self) -> String {
+    pub(super) fn pull_policy(&self) -> &str {
+        self.container()["imagePullPolicy"]
+            .as_str()
+            .unwrap_or("IfNotPresent")
+    }
+
+    pub(super) fn start_patch(&self) -> Value {
+        let (mut patch, status) = (self.image_patch(self.image()), self.status());
+        let has_run = self.etcd.is_running()
+            || ["state", "lastState"]
+                .iter()
+                .any(|it| status[it]["terminated"].is_object());
+        let first_run = status["restartCount"].as_u64().unwrap_or(0) + u64::from(has_run);
+        patch["metadata"] = json!({"annotations": {FIRST_RUN_ANNOTATION: first_run.to_string()}});
+        patch
+    }
+
+    pub(super) fn stopped_image(&self) -> String {
         format!("{}{STOPPED_SUFFIX}", self.image())
     }
 
@@ -177,13 +197,19 @@ impl MemberPod {
 
     /// Checks the permissions, and makes a dry run of each change. It changes nothing.
     pub async fn check_access(&self, state: &PodState) -> Result<(), PodError> {
+        let path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
         let reviews = rbac::stateful_set_changes(!state.has_shell()).map(async |(verb, name)| {
-let (resource, subresource) = name.split_once('/').unwrap_or((name, ""));
-let attributes = json!({"namespace": self.namespace, "verb": verb, "resource": resource, "subresource": subresource});
-let review = json!({"spec": {"resourceAttributes": attributes}});
-let answer = send(&self.api, Method::POST, "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", &review).await?;
-Ok::<_, KubeError>((answer["status"]["allowed"] != true).then(|| format!("{verb} {name}")))
-});
+            let (resource, subresource) = name.split_once('/').unwrap_or((name, ""));
+            let review = json!({"spec": {"resourceAttributes": {
+                "namespace": self.namespace,
+                "verb": verb,
+                "resource": resource,
+                "subresource": subresource,
+            }}});
+            let answer = send(&self.api, Method::POST, path, &review).await?;
+            let is_denied = answer["status"]["allowed"] != true;
+            Ok::<_, KubeError>(is_denied.then(|| format!("{verb} {name}")))
+        });
         let denied = Vec::from_iter(
             futures_util::future::try_join_all(reviews)
                 .await?
@@ -203,8 +229,12 @@ Ok::<_, KubeError>((answer["status"]["allowed"] != true).then(|| format!("{verb}
                 message: "a webhook rewrites it".to_owned(),
             });
         }
-        self.add_container(state, "dry-run", &state.helper_path(&[]), "?dryRun=All")
-            .await
+        // A container that is already stopped has nothing to lose, and its run must be able to go on.
+        if state.etcd.control() != PodControl::Stopped {
+            self.check_start_patch(state).await?;
+        }
+        let container = state.helper_container("dry-run", &state.helper_path(&[]));
+        self.add_container(state, container, "?dryRun=All").await
     }
 
     /// Returns when the container has exited, and the kubelet will not start it again.
@@ -240,13 +270,7 @@ Ok::<_, KubeError>((answer["status"]["allowed"] != true).then(|| format!("{verb}
 
     /// Gives a stopped container its image back.
     pub async fn start(&self, state: &PodState) -> Result<(), PodError> {
-        let (mut patch, status) = (state.image_patch(state.image()), state.status());
-        let has_run = ["state", "lastState"]
-            .iter()
-            .any(|it| status[it]["terminated"].is_object());
-        let first_run = status["restartCount"].as_u64().unwrap_or(0) + u64::from(has_run);
-        patch["metadata"] = json!({"annotations": {FIRST_RUN_ANNOTATION: first_run.to_string()}});
-        self.patch(state, "etcd's own image", "", patch)
+        self.patch(state, "etcd's own image", "", state.start_patch())
             .await
             .map(drop)
     }
@@ -261,22 +285,5 @@ Ok::<_, KubeError>((answer["status"]["allowed"] != true).then(|| format!("{verb}
         )
         .await?;
         Ok(())
-    }
-
-    /// Assumes amd64 if the user may not read the node.
-    pub async fn architecture(&self, state: &PodState) -> String {
-        let node = get(
-            &self.api,
-            &format!(
-                "/api/v1/nodes/{}",
-                state.etcd.node.as_deref().unwrap_or_default()
-            ),
-        )
-        .await
-        .unwrap_or_default();
-        node["status"]["nodeInfo"]["architecture"]
-            .as_str()
-            .unwrap_or("amd64")
-            .to_owned()
     }
 }

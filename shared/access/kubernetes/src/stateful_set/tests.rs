@@ -153,3 +153,35 @@ fn a_partition_pauses_a_rollout() {
     set["spec"]["updateStrategy"] = json!({"rollingUpdate": {"partition": 2}});
     assert!(!facts(&set, &stopped_pod()).is_rolling_out);
 }
+
+#[test]
+fn a_start_that_the_kubelet_cannot_make_shows_its_reason() {
+    let mut pod = with_container(&json!({"image": "etcd:3.5"}));
+    let waiting = json!({"waiting": {"reason": "ImagePullBackOff", "message": "not found"}});
+    pod["status"]["containerStatuses"][0]["state"] = waiting;
+    let etcd = parse(&pod).1;
+    assert_eq!(etcd.control(), PodControl::Starting);
+    assert_eq!(etcd.process.state_text, "ImagePullBackOff");
+    assert_eq!(etcd.process.error.unwrap(), "not found");
+}
+
+#[test]
+fn a_configuration_file_of_bitnamis_script_is_refused() {
+    let is_refused = |variable: &str, volume: Value| {
+        let mut pod = with_container(&json!({
+            "command": null,
+            "args": null,
+            "env": [{"name": "ETCD_DATA_DIR", "value": "/bitnami/etcd/data"}, {"name": variable, "value": "1"}],
+            "volumeMounts": [{"name": "data", "mountPath": "/bitnami/etcd"}, {"name": "conf", "mountPath": "/opt/bitnami/etcd/conf/"}],
+        }));
+        pod["spec"]["volumes"].as_array_mut().unwrap().push(volume);
+        facts(&json!({}), &pod).exclusion.is_some()
+    };
+    let empty = json!({"name": "conf", "emptyDir": {}});
+    assert!(!is_refused("OTHER", empty.clone()));
+    assert!(is_refused("ETCD_CFG_SNAPSHOT_COUNT", empty));
+    assert!(is_refused(
+        "OTHER",
+        json!({"name": "conf", "configMap": {"name": "etcd"}})
+    ));
+}

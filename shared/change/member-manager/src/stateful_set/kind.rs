@@ -3,6 +3,7 @@
 //! Recognizes a pod of a StatefulSet, and checks that it may be changed.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use base::error::ShownError;
@@ -67,10 +68,16 @@ impl NodeKind for StatefulSet {
             .map_err(failed)?;
         let state = pod.state().await.map_err(failed)?;
         pod.check_access(&state).await.map_err(failed)?;
+        pod.check_start(&state, Duration::MAX)
+            .await
+            .map_err(failed)?;
+        // The check may have added a container.
+        let state = pod.state().await.map_err(failed)?;
+        let architecture = pod.architecture(&state).await;
         let helper = request
             .settings
             .helper
-            .load_binary(&pod.architecture(&state).await)
+            .load_binary(architecture.as_deref().unwrap_or("amd64"))
             .map_err(|why| {
                 ShownError::refused(why)
                     .with_hint("pass a helper for that architecture with `--helper-binary FILE`")

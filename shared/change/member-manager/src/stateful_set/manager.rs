@@ -3,6 +3,7 @@
 //! Implements [`MemberManager`] for a pod of a StatefulSet.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use base::stop_flag::StopFlag;
@@ -21,6 +22,9 @@ use crate::{
     DataAccess, JoinSettings, Leftover, LeftoverKind, MemberData, MemberDefinition, MemberManager,
     NodeError, NodeStep, WaitFor, data, log_message,
 };
+
+/// The user may have been slow to confirm the plan, so an older trial is repeated before a stop.
+const MAX_TRIAL_AGE: Duration = Duration::from_secs(15);
 
 impl Replica {
     /// A pod that was created again has its own image, and may have started etcd.
@@ -46,6 +50,22 @@ impl Replica {
             .start(&state)
             .await
             .map_err(|error| self.runner.error(error))
+    }
+
+    /// Deleting a pod ends its back-off. One that is ready keeps its place, even if its start then takes longer.
+    async fn should_recreate(&self, state: &PodState) -> bool {
+        let is_ready = state.etcd.process.pod.as_ref().and_then(|it| it.ready) == Some(true);
+        if is_ready || !state.has_back_off() || !self.may_recreate {
+            return false;
+        }
+        let check = self.runner.pod.check_recreation(state).await;
+        if let Err(why) = &check {
+            base::log::event(format!(
+                "{} is not deleted to end its back-off: {why}",
+                self.description()
+            ));
+        }
+        check.is_ok()
     }
 
     fn quota_refusal(&self) -> NodeError {
@@ -176,6 +196,8 @@ impl MemberManager for Replica {
 
     async fn halt(&self) -> Result<(), NodeError> {
         let state = self.state().await?;
+        let check = self.runner.pod.check_start(&state, MAX_TRIAL_AGE);
+        check.await.map_err(|error| self.runner.error(error))?;
         self.disable_stop_hook().await?;
         self.runner
             .pod
@@ -187,7 +209,7 @@ impl MemberManager for Replica {
     async fn restart(&self) -> Result<(), NodeError> {
         let state = self.state().await?;
         // Members in different back-offs may never run at the same time. If the user may not delete pods, we wait.
-        if state.has_back_off() && self.may_recreate {
+        if self.should_recreate(&state).await {
             self.disable_stop_hook().await?;
             self.set_removal_log_aside().await?;
             if self.runner.pod.recreate(&state).await.is_ok() {

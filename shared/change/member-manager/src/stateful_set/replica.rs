@@ -25,6 +25,8 @@ use crate::view::{NodeView, NodeWording, Obstacle, RuntimeState};
 const LOG_TIMEOUT: Duration = Duration::from_secs(10);
 /// After this time, a start script is assumed to have ended even if the log does not show it.
 const SCRIPT_SECONDS: i64 = 120;
+/// Enough to reach the script's last message behind the log of an etcd that it runs.
+const SCRIPT_LOG_LINES: u32 = 2000;
 
 pub(super) struct Replica {
     pub runner: Rc<EphemeralRunner>,
@@ -111,20 +113,42 @@ impl Replica {
             log.iter().map(String::as_str),
             self.start_delay(&state).await,
         );
-        Ok(NodeView { place: runner.description().to_owned(), wording: self.wording(), runtime,
-runtime_text: pending_start.clone().filter(|_| runtime == RuntimeState::Stopped).unwrap_or_else(|| runtime_text(process)),
-restarts_by_itself: state.etcd.control() != PodControl::Stopped,
-exit_log_line: if state.etcd.is_running() { fatal_line(log) } else { exit_log_line(log) },
-settings: settings(&state), forbidden_flags: flags_to_remove(&process.config), etcd_version: self.version.get(),
-data: inspection.view, lock: inspection.lock, record: inspection.record, obstacles: inspection.obstacles,
-has_current_definition: true, joins_separately: true, pending_start,
-notes: vec!["The files are read through an ephemeral container, which stays in the pod's specification.".to_owned()],
-..NodeView::default() })
+        let note = "The files are read through an ephemeral container, which stays in the pod's specification.";
+        Ok(NodeView {
+            place: runner.description().to_owned(),
+            wording: self.wording(),
+            runtime,
+            runtime_text: match &pending_start {
+                Some(text) if runtime == RuntimeState::Stopped => text.clone(),
+                _ => runtime_text(process),
+            },
+            restarts_by_itself: state.etcd.control() != PodControl::Stopped,
+            exit_log_line: if state.etcd.is_running() {
+                fatal_line(log)
+            } else {
+                exit_log_line(log)
+            },
+            settings: settings(&state),
+            forbidden_flags: flags_to_remove(&process.config),
+            etcd_version: self.version.get(),
+            data: inspection.view,
+            lock: inspection.lock,
+            record: inspection.record,
+            obstacles: inspection.obstacles,
+            has_current_definition: true,
+            joins_separately: true,
+            pending_start,
+            notes: vec![note.to_owned()],
+            ..NodeView::default()
+        })
     }
 
     pub async fn start_delay(&self, PodState { etcd, .. }: &PodState) -> Option<String> {
         let now = Timestamp::now();
         if etcd.control() == PodControl::Starting {
+            if let Some(error) = &etcd.process.error {
+                return Some(format!("the kubelet cannot start the container: {error}"));
+            }
             return Some(
                 match etcd
                     .process
@@ -151,7 +175,7 @@ notes: vec!["The files are read through an ephemeral container, which stays in t
         let log = log_tail(
             &self.runner.pod.api,
             &etcd.container_ref(),
-            5,
+            SCRIPT_LOG_LINES,
             /* previous */ false,
             LOG_TIMEOUT,
         )

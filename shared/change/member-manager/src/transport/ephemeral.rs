@@ -15,6 +15,12 @@ use super::machine::{REQUEST_AGENT_ARGS, candidates};
 use super::{Connections, HelperRunner, MachineRunner, lock_holders};
 use crate::NodeError;
 
+const CANNOT_START_REMEDY: &str = "Make that image or object available again, and do not restart the pod until \
+    then. The kubelet can take five minutes to try again.";
+const HELPER_REMEDY: &str = "Check that the data volume has free space and is not mounted with `noexec`. With an \
+    image that has no shell, it must not be ReadWriteOncePod. If the node has another processor than the helper \
+    was built for, pass `--helper-binary FILE`.";
+
 pub struct EphemeralRunner {
     pub pod: MemberPod,
     description: String,
@@ -25,12 +31,22 @@ pub struct EphemeralRunner {
 
 pub fn pod_error(place: &str, namespace: &str, error: PodError) -> NodeError {
     let (id, remedy) = match error {
-PodError::Api(error) => return NodeError::Access(Box::new(error.into())),
-PodError::TimedOut(_) | PodError::Deleted => return NodeError::unexpected(place, error),
-PodError::Forbidden(_) => (RefusalId::NoRight, format!("Ask an administrator to bind this Role to your account:\n  {}", kubernetes::stateful_set_role(namespace).trim_end().replace('\n', "\n  "))),
-PodError::NotAdmitted { .. } => (RefusalId::NotAdmitted, format!("Ask for an exemption from that policy in the namespace {namespace}.")),
-PodError::Helper(_) => (RefusalId::HelperNotStarted, "Check that the data volume has free space and is not mounted with `noexec`. With an image that has no shell, it must not be ReadWriteOncePod.".to_owned()),
-};
+        PodError::Api(error) => return NodeError::Access(Box::new(error.into())),
+        PodError::TimedOut(_) | PodError::Deleted => return NodeError::unexpected(place, error),
+        PodError::Forbidden(_) => {
+            let role = kubernetes::stateful_set_role(namespace);
+            let role = role.trim_end().replace('\n', "\n  ");
+            let remedy =
+                format!("Ask an administrator to bind this Role to your account:\n  {role}");
+            (RefusalId::NoRight, remedy)
+        }
+        PodError::NotAdmitted { .. } => (
+            RefusalId::NotAdmitted,
+            format!("Ask for an exemption from that policy in the namespace {namespace}."),
+        ),
+        PodError::CannotStart(_) => (RefusalId::CannotStart, CANNOT_START_REMEDY.to_owned()),
+        PodError::Helper(_) => (RefusalId::HelperNotStarted, HELPER_REMEDY.to_owned()),
+    };
     Refusal::new(id, format!("{place}: {error}"), remedy).into()
 }
 

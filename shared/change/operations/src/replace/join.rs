@@ -5,13 +5,14 @@
 //! `state.id_to_remove()` is `None` if there is no such entry, or if the new member can use it.
 //! For messages, a node's `place` describes where etcd runs.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use base::error::ShownError;
 use base::retry::Retry;
 use base::shell::quote;
-use diagnosis::view::majority_leader;
+use diagnosis::view::{ClusterView, majority_leader};
 use engine::journal::Event;
 use engine::{Failure, Step, StepId, StepText};
 use member_manager::NodeStep;
@@ -162,13 +163,27 @@ impl Step<Replacement> for Recreate {
 
 /// Waits until the temporary etcd serves as the new member, which it does once it has caught up.
 async fn wait_for_data(Replacement { context, state, .. }: &Replacement) -> Result<(), ShownError> {
+    const SERVICE_CHECK_INTERVAL: Duration = Duration::from_secs(45);
+    let checked_at = Cell::new(Instant::now());
     context
         .wait_for("receiving the data", async || {
             let observation = context
                 .cluster
                 .observe_members(/* with_hashes */ false)
                 .await?;
-            let view = diagnosis::view::ClusterView::new(&observation);
+            let view = ClusterView::new(&observation);
+            // A tool that applies the Service again can undo the patch that this run needed.
+            if checked_at.get().elapsed() > SERVICE_CHECK_INTERVAL {
+                checked_at.set(Instant::now());
+                let current = context.cluster.observe_fully().await?;
+                if let Some(refusal) = ClusterView::new(&current).service_refusal() {
+                    context.warn(&format!(
+                        "the join cannot finish while {}. {}",
+                        refusal.sentence,
+                        refusal.hint()
+                    ));
+                }
+            }
             match view
                 .member_of(&state.target)
                 .map_or(Some("is not listed"), |it| it.health.reason())
@@ -230,7 +245,7 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
     let progress = replacement.context.progress(activity, None);
     let began = Instant::now();
     let mut promotion_error = None;
-    let mut has_warned = false;
+    let (mut has_warned, mut promotion) = (false, PromotionTiming::default());
     let mut quorum_wait = Retry::for_seconds(ELECTION_SECONDS);
     loop {
         replacement.observe(/* with_hashes */ false).await?;
@@ -246,7 +261,7 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
             {
                 return Ok(());
             }
-            Some(_) if replacement.state.node.pending_start.is_some() => {}
+            Some(_) if !promotion.is_due(&replacement.state) => {}
             // The leader rejects the promotion until the learner has caught up.
             Some(entry) if entry.is_started() && entry.is_learner => {
                 match request_promotion(replacement, entry.id).await {
@@ -281,6 +296,31 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
         }
         progress.set_message(wait_text);
         replacement.context.pause().await?;
+    }
+}
+
+/// Decides when a learner may get its vote. A voter that is down would halt a cluster of two.
+#[derive(Default)]
+struct PromotionTiming {
+    /// Since when the learner has served although its container's start script has not ended.
+    served_since: Option<Instant>,
+}
+
+impl PromotionTiming {
+    /// A script's own trial of etcd is shorter than this.
+    const SCRIPT_TRIAL: Duration = Duration::from_secs(15);
+
+    fn is_due(&mut self, state: &TargetState) -> bool {
+        let is_serving = state.target_health().is_some_and(|it| it.is_healthy());
+        if !state.node.joins_separately {
+            return state.node.pending_start.is_none();
+        }
+        if !is_serving || state.node.pending_start.is_none() {
+            self.served_since = None;
+            return is_serving;
+        }
+        // With a root password, Bitnami's script waits for calls that a learner rejects, and gives up after a minute.
+        self.served_since.get_or_insert_with(Instant::now).elapsed() > Self::SCRIPT_TRIAL
     }
 }
 

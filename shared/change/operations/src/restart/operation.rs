@@ -55,6 +55,8 @@ pub struct Restart {
     pub(super) checked_at: Option<Instant>,
     /// That of the member which was restarted last.
     pub(super) api_server: ApiServerBefore,
+    /// The revision of that member before its restart, if it was healthy.
+    pub(super) revision: Option<i64>,
     refusals: Vec<Refusal>,
 }
 
@@ -109,6 +111,7 @@ impl Restart {
             comparison: None,
             checked_at: Some(Instant::now()),
             api_server: ApiServerBefore::Unknown,
+            revision: None,
             refusals: Vec::new(),
         }
     }

@@ -5,7 +5,7 @@
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use diagnosis::view::Target;
+use diagnosis::view::{ClusterView, Target};
 use engine::{Failure, Step, StepId, StepText, refuse};
 
 use member_manager::view::RuntimeState;
@@ -93,12 +93,19 @@ impl Step<Restart> for Start {
         }
         restart.context.check_before_change().await?;
         restart.checked_at = None;
+        restart.revision = revision_of(&restart.view(), &self.target);
         node.manager.restart().await?;
         if let Some(comparison) = &mut restart.comparison {
             comparison.missing_votes = comparison.missing_votes.saturating_sub(1);
         }
         Ok(())
     }
+}
+
+/// The revision of a member that serves as part of the cluster.
+fn revision_of(view: &ClusterView<'_>, target: &Target) -> Option<i64> {
+    let member = view.member_of(target).filter(|it| it.health.is_healthy())?;
+    Some(member.observed.header()?.revision)
 }
 
 pub(super) struct Wait(pub Target);
@@ -152,6 +159,12 @@ impl Step<Restart> for Wait {
                 .is_some_and(|it| it.health.is_healthy() && !view.is_behind(it))
             {
                 drop(progress);
+                let revisions = restart.revision.zip(revision_of(&view, &self.0));
+                if let Some((before, now)) = revisions.filter(|(before, now)| now < before) {
+                    break format!(
+                        "it was at revision {before} before, and is now at {now}, so it has started on other data"
+                    );
+                }
                 let before = if restart.record.restart.contains(&self.0) {
                     restart.api_server
                 } else {
@@ -172,7 +185,7 @@ impl Step<Restart> for Wait {
                 break "no quorum has formed".to_owned();
             }
             if began.elapsed() > restart.context.options.wait_timeout() {
-                break "the time of `--wait` has passed".to_owned();
+                break pending.unwrap_or_else(|| "the time of `--wait` has passed".to_owned());
             }
             restart.context.pause().await?;
         };

@@ -4,8 +4,9 @@
 
 use base::plugin::Plugin;
 use base::shell::join;
-use model::Exclusion;
+use model::{Exclusion, Reconciler};
 use planner::{Command, Refusal, RefusalId};
+use serde_json::{Value, json};
 
 use super::Check;
 use crate::view::ClusterView;
@@ -74,19 +75,14 @@ impl ClusterView<'_> {
             .observation
             .stateful_set()
             .filter(|it| it.is_rolling_out && it.exclusion.is_none())?;
-        let patch = format!(
-            r#"{{"spec":{{"updateStrategy":{{"rollingUpdate":{{"partition":{}}}}}}}}}"#,
-            set.replicas
-        );
+        let patch = json!({"updateStrategy": {"rollingUpdate": {"partition": set.replicas}}});
         let sentence = format!(
             "StatefulSet {} has an unfinished rollout, which would restart other members",
             set.name
         );
         let remedy = "If the rollout is stuck, pause it with this partition, and set the partition back after the repair.";
-        Some(
-            Refusal::new(RefusalId::RolloutUnfinished, sentence, remedy)
-                .with_commands([self.patch_command("statefulset", &set.name, &patch)?]),
-        )
+        let refusal = Refusal::new(RefusalId::RolloutUnfinished, sentence, remedy);
+        self.with_patch(refusal, "statefulset", &set.name, &patch)
     }
 
     /// A joining member's pod is not ready, and its peers must still find it.
@@ -97,32 +93,52 @@ impl ClusterView<'_> {
             .filter(|it| it.exclusion.is_none())?
             .unpublished_service
             .as_ref()?;
-        let command = self.patch_command(
+        let refusal = Refusal::new(
+            RefusalId::AddressUnpublished,
+            format!("Service {service} gives a pod no DNS name until it is ready"),
+            "Publish the addresses of all pods, which restarts none of them.",
+        );
+        self.with_patch(
+            refusal,
             "service",
             service,
-            r#"{"spec":{"publishNotReadyAddresses":true}}"#,
-        )?;
-        let sentence = format!("Service {service} gives a pod no DNS name until it is ready");
-        Some(
-            Refusal::new(
-                RefusalId::AddressUnpublished,
-                sentence,
-                "Publish the addresses of all pods, which restarts none of them.",
-            )
-            .with_commands([command]),
+            &json!({"publishNotReadyAddresses": true}),
         )
     }
 
-    fn patch_command(&self, kind: &str, name: &str, patch: &str) -> Option<String> {
-        let namespace = &self.observation.stateful_set()?.namespace;
-        Some(self.commands().kubectl(&join([
+    /// Adds the command that changes an object's `spec`, in a way that lasts until the end of the repair.
+    fn with_patch(
+        &self,
+        mut refusal: Refusal,
+        kind: &str,
+        name: &str,
+        spec: &Value,
+    ) -> Option<Refusal> {
+        let set = self.observation.stateful_set()?;
+        let mut patch = json!({"spec": spec});
+        let annotation = match set.reconciler {
+            Some(Reconciler::FluxKustomization) => Some("kustomize.toolkit.fluxcd.io/reconcile"),
+            Some(Reconciler::FluxHelmRelease) => Some("helm.toolkit.fluxcd.io/driftDetection"),
+            Some(Reconciler::ArgoCd) => {
+                refusal.remedy += " First turn off the automated sync of its Argo CD Application, which would undo that.";
+                None
+            }
+            None => None,
+        };
+        if let Some(annotation) = annotation {
+            patch["metadata"] = json!({"annotations": {annotation: "disabled"}});
+            refusal.remedy +=
+                " The annotation keeps Flux from undoing that, so remove it after the repair.";
+        }
+        let words = [
             "patch",
             kind,
             name,
             "--namespace",
-            namespace,
+            &set.namespace,
             "--patch",
-            patch,
-        ])))
+            &patch.to_string(),
+        ];
+        Some(refusal.with_commands([self.commands().kubectl(&join(words))]))
     }
 }

@@ -28,7 +28,7 @@ impl MemberView<'_> {
         self.storage().is_some_and(|storage| storage.is_empty)
     }
 
-    pub(super) fn has_failed_to_join(&self) -> bool {
+    pub(crate) fn has_failed_to_join(&self) -> bool {
         let Some(log) = self.log() else { return false };
         let mut problems = log.problems();
         problems.any(|it| log.is_crash_cause(it) && JOIN_ERRORS.contains(&it.id.as_str()))

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use base::human::human_time;
+use kubernetes::stateful_set::explain_missing_pods;
 use kubernetes::{ApiDiscovery, KubeError};
 use net::TlsMaterial;
 
@@ -73,6 +74,13 @@ impl Opener {
     ) -> Result<Access, ShownError> {
         let endpoints = discovery.etcd.endpoints.clone();
         if endpoints.is_empty() {
+            let selection = self.settings.kube.selection();
+            if selection.is_hosted()
+                && discovery.etcd.placement == kubernetes::model::Placement::Nowhere
+                && let Some(error) = Box::pin(explain_missing_pods(&kube, &selection)).await
+            {
+                return Err(error);
+            }
             let why = discovery.observation.notes.join("; ");
             return Err(ShownError::unknown(format!(
                 "no etcd was found through the Kubernetes API at {}",

@@ -69,7 +69,7 @@ pub(crate) const DUPLICATE_URL: Rule = Rule {
     severity: Severity::Degraded,
     rank: rank::INDEPENDENT,
     condition: "two members share a peer or client URL; a shared client URL is allowed if each \
-                member also has its own",
+                member also has its own, and in a StatefulSet",
     authority: "etcd#5244",
     meaning: "One of the entries is wrong, and it still counts towards the quorum.",
     need: Need::Attention,
@@ -358,12 +358,14 @@ fn check_duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         }
     }
     // With Helm charts, all members also advertise the URL of one Kubernetes Service. Such a shared URL is
-    // not a conflict if each member also has a client URL of its own.
+    // not a conflict if each member also has a client URL of its own, or is a pod behind that Service.
+    let has_service = view.observation.stateful_set().is_some();
     let mut unique_urls = urls.clone();
     unique_urls.retain(|_, ids| ids.len() == 1);
     let is_service_url = |url: &str, entry: &ListedMember| {
         let own_urls = Vec::from_iter(entry.client_urls.iter().map(String::as_str));
-        own_urls.contains(&url) && own_urls.iter().any(|it| unique_urls.contains_key(*it))
+        own_urls.contains(&url)
+            && (has_service || own_urls.iter().any(|it| unique_urls.contains_key(*it)))
     };
     urls.retain(|url, ids| {
         let mut holders = view.listed().filter(|(entry, _)| ids.contains(&entry.id));

@@ -57,7 +57,7 @@ pub(super) const CANNOT_START: Rule = Rule {
     title: "the kubelet cannot start the etcd pod",
     severity: Severity::Degraded,
     rank: rank::CAUSE + 12,
-    condition: "the member does not respond, and its pod had a FailedMount or \
+    condition: "the member does not respond, and its container waits with CreateContainerConfigError, or its pod had a FailedMount or \
                 FailedCreatePodSandBox event in the last 15 minutes",
     authority: "Kubernetes (kubelet)",
     meaning: "A host path is missing, or the container runtime is not working.",
@@ -206,6 +206,11 @@ fn cannot_start(
 ) -> Option<Finding> {
     if member.observed.answered() {
         return None;
+    }
+    if process.state_text == "CreateContainerConfigError" {
+        let finding = CANNOT_START.finding(member.subject(), "its container cannot be created");
+        let message = process.error.as_ref().unwrap_or(&process.state_text);
+        return Some(finding.with_evidence(evidence_source(process), message));
     }
     let reasons = ["FailedMount", "FailedCreatePodSandBox"];
     let last = recent_events(view, process, facts, &reasons).last()?;

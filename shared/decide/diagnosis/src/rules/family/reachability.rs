@@ -208,6 +208,21 @@ fn no_response(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
         return Some(finding);
     }
     let (rule, cause) = rule_and_cause(member, error.kind)?;
+    // etcd serves no client until it has been part of a quorum.
+    if rule.id == NO_ANSWER.id && view.lacks_pods_for_quorum() {
+        let finding = rule
+            .finding(
+                member.subject(),
+                "too few pods exist for a quorum, and etcd serves no client before it has one",
+            )
+            .with_title("the member waits for the other pods")
+            .with_evidence(
+                format!("connection to {}", member.endpoint()),
+                &error.message,
+            )
+            .with_remedy("Leave it running, and bring back the missing pods.");
+        return Some(finding);
+    }
     let finding = rule.finding(member.subject(), cause).with_evidence(
         format!("connection to {}", member.endpoint()),
         &error.message,

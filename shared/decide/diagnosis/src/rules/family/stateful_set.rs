@@ -2,8 +2,9 @@
 
 //! Rules for the pods, the volumes and the rollout of a StatefulSet.
 
+use base::human::human_bytes;
 use base::shell::join;
-use model::ReplicaFacts;
+use model::{ReplicaFacts, StatefulSetFacts, VolumeSpace};
 use planner::{Command, Need};
 
 use super::process::evidence_source;
@@ -12,7 +13,16 @@ use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
     name: "StatefulSets",
-    rules: &[DAMAGED, UNLISTED, PENDING, UNBOUND, FULL, MISSING, ROLLOUT],
+    rules: &[
+        DAMAGED,
+        UNLISTED,
+        PENDING,
+        UNBOUND,
+        FULL,
+        NEARLY_FULL,
+        MISSING,
+        ROLLOUT,
+    ],
     check,
 };
 
@@ -87,6 +97,19 @@ const FULL: Rule = Rule {
     reference: VOLUMES,
 };
 
+const NEARLY_FULL: Rule = Rule {
+    id: "volume-nearly-full",
+    title: "the pod's volume is nearly full",
+    severity: Severity::Warning,
+    rank: rank::INDEPENDENT,
+    condition: "etcd runs, and its volume has less free space than its database and two log segments take",
+    authority: "Kubernetes (kubelet, or the claim's capacity)",
+    meaning: "etcd exits when its volume is full, and a defragmentation or a replacement needs a second copy of the database.",
+    need: Need::Attention,
+    remedy: "Raise `spec.resources.requests.storage` of the claim.",
+    reference: VOLUMES,
+};
+
 const MISSING: Rule = Rule {
     id: "pod-missing",
     title: "the member's pod does not exist",
@@ -120,6 +143,13 @@ impl<'a> MemberView<'a> {
 }
 
 impl ClusterView<'_> {
+    pub(super) fn lacks_pods_for_quorum(&self) -> bool {
+        self.observation.stateful_set().is_some_and(|set| {
+            let replicas = set.replicas as usize;
+            replicas.saturating_sub(set.missing_pods.len()) < model::quorum_size(replicas)
+        })
+    }
+
     /// Whether the member has the name of a pod of the StatefulSet, and that pod does not exist.
     pub(super) fn lacks_pod(&self, member: &MemberView<'_>) -> bool {
         let ordinal = self.observation.stateful_set().and_then(|set| {
@@ -151,6 +181,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         }
         findings.extend(finding);
     }
+    findings.extend(view.members.iter().filter_map(|it| nearly_full(view, it)));
     if set.is_rolling_out && !failing.is_empty() {
         findings.push(
             ROLLOUT
@@ -197,7 +228,11 @@ fn missing_pod(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
             ));
         view.advise_removal_if_gone(finding.with_command(Command::read(claims)), member)
     } else if set.starts_pods_in_order && !view.quorum_holds() {
-        finding("under the policy OrderedReady it waits for an earlier pod, which may need a quorum to become ready").with_remedy("Delete the StatefulSet with `--cascade=orphan`, which keeps its pods and claims, and create it again with `podManagementPolicy: Parallel`.")
+        let cause = "under the policy OrderedReady it waits for an earlier pod, which may need a quorum to become ready";
+        let remedy = "Create the StatefulSet again with `podManagementPolicy: Parallel`, which keeps its pods and claims.";
+        finding(cause)
+            .with_remedy(remedy)
+            .with_command(use_parallel_policy(view, set).into())
     } else {
         finding("the controller has not created it").with_commands(describe(
             view,
@@ -205,6 +240,57 @@ fn missing_pod(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
             &set.name,
         ))
     })
+}
+
+/// The policy cannot be patched. `replace --force` deletes the StatefulSet, and then creates it from its input.
+fn use_parallel_policy(view: &ClusterView<'_>, set: &StatefulSetFacts) -> String {
+    let kubectl = |words: &[&str]| view.commands().kubectl(&join(words.iter().copied()));
+    format!(
+        "{} | sed 's/podManagementPolicy: OrderedReady/podManagementPolicy: Parallel/' | {}",
+        kubectl(&[
+            "get",
+            "statefulset",
+            &set.name,
+            "--namespace",
+            &set.namespace,
+            "-o",
+            "yaml"
+        ]),
+        kubectl(&["replace", "--force", "--cascade=orphan", "-f", "-"]),
+    )
+}
+
+fn nearly_full(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let (replica, status) = (member.replica()?, member.observed.status.value()?);
+    let (claim, database_bytes) = (replica.claim.as_ref()?, status.db_size_bytes.unsigned_abs());
+    // etcd always has the current segment of its log, and the next one.
+    let own_bytes = database_bytes + 2 * SEGMENT_BYTES;
+    let (qualifier, total_bytes, free_bytes) = match replica.volume? {
+        VolumeSpace::Kubelet {
+            total_bytes,
+            free_bytes,
+        } => ("", total_bytes, free_bytes),
+        VolumeSpace::Claim { total_bytes } => (
+            "at most ",
+            total_bytes,
+            total_bytes.saturating_sub(own_bytes),
+        ),
+    };
+    if free_bytes >= own_bytes {
+        return None;
+    }
+    let [free, total, database] =
+        [free_bytes, total_bytes, database_bytes].map(|it| human_bytes(it.cast_signed()));
+    let finding = NEARLY_FULL
+        .finding(
+            member.subject(),
+            "it has no room for a second copy of its data",
+        )
+        .with_evidence(
+            format!("claim {claim}"),
+            format!("{qualifier}{free} of {total} are free, and the database takes {database}"),
+        );
+    Some(finding.with_commands(describe(view, "pvc", claim)))
 }
 
 fn damage(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
@@ -233,10 +319,14 @@ fn unlisted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> 
         && is_settled
         && view.observation.has_current_list())
     .then(|| {
-        let finding = UNLISTED.finding(
+        let mut finding = UNLISTED.finding(
             member.subject(),
             "it was removed from the member list, or has never joined",
         );
+        // After a scale-up, etcd blames settings that all pods share, and that the join does not use.
+        if member.has_failed_to_join() {
+            finding.rank = rank::ROOT;
+        }
         view.advise_replacement(
             finding.with_evidence(evidence_source(process), &process.state_text),
             member,
