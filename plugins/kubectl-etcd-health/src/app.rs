@@ -40,10 +40,7 @@ pub const NAMES: ProgramNames = PLUGINS[0];
 const HELP: cli::Help = cli::Help {
     program: NAMES.plugin,
     flags: "context all-contexts ssh endpoints output watch wal-dir list",
-    tasks: &[
-        ("Look closer", &["top", "explain"]),
-        ("Check saved files", &["logs", "db", "diff"]),
-    ],
+    tasks: cli::HEALTH_TASKS,
 };
 
 const EXAMPLES: &str = "\

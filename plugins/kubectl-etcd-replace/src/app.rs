@@ -36,22 +36,7 @@ pub const NAMES: ProgramNames = PLUGINS[1];
 const HELP: cli::Help = cli::Help {
     program: NAMES.plugin,
     flags: "quota source snapshot salvage destroyed confirm pull lost-quorum keep ssh context docker-host dry-run yes output",
-    tasks: &[
-        (
-            "Repair",
-            &[
-                "repair", "node", "restart", "stop", "remove", "recover", "salvage",
-            ],
-        ),
-        (
-            "Maintain and practice",
-            &["defrag", "move-leader", "snapshot", "rehearse"],
-        ),
-        (
-            "Follow up on a run",
-            &["status", "resume", "rollback", "history", "cleanup"],
-        ),
-    ],
+    tasks: cli::REPLACE_TASKS,
 };
 
 const EXAMPLES: &str = "\

@@ -56,6 +56,7 @@ pub struct DbArgs {
 pub enum TextOrJson {
     /// Human-readable text
     #[default]
+    #[value(alias = "table")]
     Text,
     /// JSON
     Json,

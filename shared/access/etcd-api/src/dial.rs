@@ -2,6 +2,7 @@
 
 //! Opens TCP, TLS and gRPC connections to a member, directly or through a tunnel.
 
+use std::io::ErrorKind;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -10,7 +11,7 @@ use async_trait::async_trait;
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
@@ -161,6 +162,19 @@ impl Dialer {
         result
     }
 
+    async fn serves_plain_http(&self, endpoint: &Endpoint) -> bool {
+        let request = async {
+            let (mut stream, mut status) = (self.factory.open(endpoint).await.ok()?, [0; 12]);
+            stream
+                .write_all(b"GET /version HTTP/1.0\r\n\r\n")
+                .await
+                .ok()?;
+            stream.read_exact(&mut status).await.ok()?;
+            Some(status)
+        };
+        matches!(timeout(self.dial_timeout() / 4, request).await, Ok(Some(status)) if &status == b"HTTP/1.0 200")
+    }
+
     async fn dial(&self, endpoint: &Endpoint, h2: bool) -> Result<Box<dyn Stream>, EtcdError> {
         let name = endpoint.to_string();
         let is_connected = AtomicBool::new(false);
@@ -178,11 +192,23 @@ impl Dialer {
                     why: "its host is not a valid TLS server name".to_owned(),
                 }
             })?;
-            let stream = TlsConnector::from(Arc::new(config))
+            match TlsConnector::from(Arc::new(config))
                 .connect(server_name, raw)
                 .await
-                .map_err(|error| EtcdError::from_stream(&name, "the TLS handshake", &error))?;
-            Ok(Box::new(stream) as Box<dyn Stream>)
+            {
+                Ok(stream) => Ok(Box::new(stream) as Box<dyn Stream>),
+                // etcd's plain port closes the connection without a reply, and so does an etcd that exits.
+                Err(error)
+                    if error.kind() == ErrorKind::UnexpectedEof
+                        && self.serves_plain_http(endpoint).await =>
+                {
+                    Err(EtcdError::Scheme {
+                        endpoint: name.clone(),
+                        server_is_plain: true,
+                    })
+                }
+                Err(error) => Err(EtcdError::from_stream(&name, "the TLS handshake", &error)),
+            }
         };
         let open = base::log::timed(format!("connect to {name}"), open);
         let (mut open, began) = (std::pin::pin!(open), tokio::time::Instant::now());

@@ -103,6 +103,15 @@ impl NodeRequest<'_> {
         entry.is_some_and(|(_, observed)| member_health(self.observation, observed).is_healthy())
     }
 
+    /// Whether the health check would also consider that the target's machine no longer exists.
+    pub fn may_be_gone(&self) -> bool {
+        let view = diagnosis::view::ClusterView::new(self.observation);
+        let member = self
+            .listed_member()
+            .and_then(|(listed, _)| view.member(listed.id));
+        member.is_some_and(|member| view.may_be_gone(member))
+    }
+
     /// The command that removes the member. `None` if it is healthy, or if the removal would be refused.
     pub fn remove_command(&self) -> Option<String> {
         let view = diagnosis::view::ClusterView::new(self.observation);

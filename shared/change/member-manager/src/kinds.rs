@@ -70,8 +70,11 @@ fn unreachable_refusal(request: &NodeRequest<'_>, health_command: &str) -> Refus
 
     // Never advise a removal based on a member list that no quorum has confirmed.
     let is_list_confirmed = request.observation.has_current_list();
+    let may_be_gone = request.may_be_gone();
     let removal_advice = if request.is_healthy() {
         "The member itself is healthy, so there is nothing to replace."
+    } else if is_list_confirmed && !may_be_gone {
+        "Nothing shows that its machine is gone, so do not remove the member."
     } else if is_list_confirmed {
         "Only if the machine is gone for good, remove the member and join a new node with your \
          installer, for example with `rke up` or `kubeadm join --control-plane`."
@@ -89,7 +92,7 @@ fn unreachable_refusal(request: &NodeRequest<'_>, health_command: &str) -> Refus
         // The Kubernetes API denied a request. This prints the roles to ask an administrator for.
         commands.push(Plugin::Health.line("--rbac"));
     }
-    commands.extend(request.remove_command());
+    commands.extend(request.remove_command().filter(|_| may_be_gone));
     refusal.with_commands(commands)
 }
 

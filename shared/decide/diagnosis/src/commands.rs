@@ -93,14 +93,30 @@ impl Commands<'_> {
         kubectl_with(&self.0.access.flags, words)
     }
 
-    /// Returns the flags that reach the nodes over ssh. They are valid as printed: the tool
-    /// fills in each address, and ssh chooses the user.
+    /// Returns the flags that reach the nodes over ssh. They are valid as printed, and ssh chooses the user.
     pub(crate) fn ssh_flags(&self) -> Vec<String> {
         // On the nodes, ssh would find the control plane's etcd instead.
         if self.0.stateful_set().is_some() {
             return self.0.access.flags.clone();
         }
-        self.flags_switched_to("--ssh '{address}'")
+        // Only a kubeconfig can fill in the pattern.
+        let mut hosts = Vec::new();
+        if self.0.access.via == Via::Endpoints && self.0.kubernetes.is_none() {
+            let endpoints = self
+                .0
+                .members
+                .iter()
+                .filter_map(|it| it.endpoint.as_deref());
+            hosts.extend(endpoints.filter_map(model::url::host));
+            hosts.sort_unstable();
+            hosts.dedup();
+        }
+        if hosts.is_empty() {
+            return self.flags_switched_to("--ssh '{address}'");
+        }
+        let mut flags = self.flags_without(Via::Endpoints);
+        flags.extend(hosts.iter().map(|host| format!("--ssh {}", quote(host))));
+        flags
     }
 
     pub fn health_over_ssh(&self) -> Command {

@@ -14,20 +14,24 @@ use crate::blockers::quorum::RESTORE_STEPS;
 use crate::rules::{self, Rule};
 
 pub fn explain(id: &str) -> Result<String, ShownError> {
+    // etcd writes its alarms in capitals.
+    let id = &id.to_lowercase()[..];
+    let alarm = rules::catalogue().find(|(_, rule)| rule.id.strip_prefix("alarm-") == Some(id));
     // A finding and a refusal can share an id.
     let rule = rules::catalogue().find(|(_, rule)| rule.id == id);
     let finding = rule
         .map(rule_text)
         .or(etcd_logs::explain(signatures()?, id));
     let refusal = RefusalId::ALL.iter().find(|known| known.as_str() == id);
-    let parts = Vec::from_iter(finding.into_iter().chain(refusal.map(refusal_text)));
+    let parts = [finding, refusal.map(refusal_text), alarm.map(rule_text)];
+    let parts = Vec::from_iter(parts.into_iter().flatten());
     if !parts.is_empty() {
         return Ok(parts.join("\n"));
     }
     let mut error = ShownError::usage(format!("there is no finding or refusal with the id {id:?}"));
     let similar = similar_ids(id, &all_ids()?);
     if !similar.is_empty() {
-        error = error.caused_by(format!("similar ids: {}", similar.join(", ")));
+        error = error.with_hint(format!("similar ids are {}", similar.join(", ")));
     }
     Err(error.with_hint("list all of them with `kubectl etcd-health explain --list`"))
 }
@@ -87,7 +91,7 @@ fn refusal_text(id: &RefusalId) -> String {
 fn rule_text((family, entry): (&str, &Rule)) -> String {
     format!(
         "{id}: {title}\nseverity {severity}, family {family}\n\nWhen it is found\n  {condition}\n  \
-         Threshold: {authority}\n\nWhat it means\n  {meaning}\n\nWhat to do\n  {remedy}\n\nRead more\n  \
+         Source: {authority}\n\nWhat it means\n  {meaning}\n\nWhat to do\n  {remedy}\n\nRead more\n  \
          {reference}\n",
         id = entry.id,
         title = entry.title,
@@ -123,6 +127,11 @@ mod tests {
             assert!(text.starts_with(&id), "{id}: {text}");
             assert!(list.contains(&id), "{id} is not listed");
         }
+    }
+
+    #[test]
+    fn an_alarm_is_found_as_etcd_writes_it() {
+        assert!(explain("NOSPACE").unwrap().contains("alarm-nospace: "));
     }
 
     #[test]

@@ -206,8 +206,10 @@ fn render_content(out: &mut Output, content: &KeyContent) {
         content.current_revision, content.compact_revision
     ));
     out.line(&format!(
-        "{} keys{at_revision}, {} revisions kept ({} deletions)",
-        content.live_keys, content.revisions, content.deletions
+        "{}{at_revision}, {} kept ({})",
+        pluralize(content.live_keys, "key"),
+        pluralize(content.revisions, "revision"),
+        pluralize(content.deletions, "deletion")
     ));
     let describe_prefix = |prefix: &PrefixUse| {
         let name = prefix.resource.as_deref().unwrap_or(&prefix.prefix);

@@ -33,10 +33,6 @@ impl Side {
         let origins = [
             (is_restored, "restored from a snapshot"),
             (
-                facts.beginning == Beginning::Empty && facts.is_database_from_log,
-                "started empty",
-            ),
-            (
                 !is_restored && facts.revision >= model::REVISION_BUMP,
                 "has a revision that suggests an earlier restore",
             ),
@@ -63,11 +59,20 @@ impl Side {
     }
 }
 
+/// The keys of the helper pods, of their programs and of their events.
+const HELPER_PREFIXES: [&str; 3] = [
+    "/registry/pods/kube-system/kubectl-etcd-",
+    "/registry/configmaps/kube-system/kubectl-etcd-",
+    "/registry/events/kube-system/kubectl-etcd-",
+];
+
 impl Difference {
     pub fn add(&mut self, change: Change, key: String) {
         match change {
             // Every snapshot that an operation takes has that operation's lock.
             _ if key == model::LOCK_KEY => {}
+            // A comparison through the API server creates these itself.
+            _ if HELPER_PREFIXES.iter().any(|prefix| key.starts_with(prefix)) => {}
             Change::OnlyInFirst => self.only_in_a.push(key),
             Change::Differs => self.different.push(key),
             Change::OnlyInSecond => self.only_in_b.push(key),

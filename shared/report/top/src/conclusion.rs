@@ -261,13 +261,12 @@ impl Report {
             ),
             _ => return None,
         };
-        let command = Some(Plugin::Health.line(""));
         // If one object has most of the history, subtract its share, so that `rewritten_object` ranks first.
         let bytes = match most_history.first().and_then(|it| it.history_bytes) {
             Some(largest) if largest > history / 2 => history - largest,
             _ => history,
         };
-        Some((bytes, conclusion(Cause::NoCompaction, &text, command)))
+        Some((bytes, conclusion(Cause::NoCompaction, &text, None)))
     }
 
     fn free_pages(&self) -> Option<WeightedConclusion> {

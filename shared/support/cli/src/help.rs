@@ -4,6 +4,8 @@
 
 use std::ffi::OsString;
 
+use base::error::ShownError;
+use base::plugin::Plugin;
 use base::wrap::TextWidth;
 use clap::{Arg, Command};
 
@@ -19,10 +21,56 @@ pub struct Help {
     /// The long names of the usual flags, separated by spaces. Each command shows those that it has.
     pub flags: &'static str,
     /// Each task, with the names of its subcommands. Only `--help` lists the other subcommands.
-    pub tasks: &'static [(&'static str, &'static [&'static str])],
+    pub tasks: Tasks,
 }
 
+type Tasks = &'static [(&'static str, &'static [&'static str])];
+
+pub const HEALTH_TASKS: Tasks = &[
+    ("Look closer", &["top", "explain"]),
+    ("Check saved files", &["logs", "db", "diff"]),
+];
+
+pub const REPLACE_TASKS: Tasks = &[
+    (
+        "Repair",
+        &[
+            "repair", "node", "restart", "stop", "remove", "recover", "salvage",
+        ],
+    ),
+    (
+        "Maintain and practice",
+        &["defrag", "move-leader", "snapshot", "rehearse"],
+    ),
+    (
+        "Follow up on a run",
+        &["status", "resume", "rollback", "history", "cleanup"],
+    ),
+];
+
 impl Help {
+    /// The error for a subcommand that was given to the wrong one of the two kubectl plugins.
+    pub(crate) fn command_of_other_plugin(
+        &self,
+        command: &Command,
+        argv: &[OsString],
+    ) -> Option<ShownError> {
+        let (other, tasks) = match self.program {
+            name if name == Plugin::Health.name() => (Plugin::Replace, REPLACE_TASKS),
+            name if name == Plugin::Replace.name() => (Plugin::Health, HEALTH_TASKS),
+            _ => return None,
+        };
+        let word = argv
+            .get(1)?
+            .to_str()
+            .filter(|word| command.find_subcommand(word).is_none())?;
+        tasks
+            .iter()
+            .find(|(_, commands)| commands.contains(&word))?;
+        let error = ShownError::usage(format!("`{word}` is a command of `{}`", other.name()));
+        Some(error.with_hint(format!("run `{}`", other.line(word))))
+    }
+
     pub(crate) fn apply(&self, command: Command, name: &str, argv: &[OsString]) -> Command {
         let command = self
             .rename_examples(command, name)

@@ -13,7 +13,7 @@ mod parse;
 pub mod system;
 mod verbose;
 
-pub use help::Help;
+pub use help::{HEALTH_TASKS, Help, REPLACE_TASKS};
 pub use main_thread::{STACK_BYTES, run_main};
 pub use panics::report_panics;
 pub use parse::parse;

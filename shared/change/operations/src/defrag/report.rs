@@ -69,7 +69,7 @@ impl Defrag {
                 .into();
         }
         // A NOSPACE alarm leads to a compaction first, which may free more and shorten the pause.
-        let gain_prefix = if self.had_alarm { "about " } else { "" };
+        let gain_prefix = if self.had_alarm { "at least " } else { "" };
         let pause_prefix = if self.had_alarm { "up to" } else { "about" };
         let seconds = member.expected_defrag_pause().as_secs();
         let pause = match self.find_selected(member) {
@@ -195,9 +195,6 @@ impl Defrag {
                 "no snapshot was taken, because only the pods' etcdctl could reach the members"
                     .to_owned(),
             );
-        }
-        if let Some(contents) = &self.contents {
-            report.facts.push(("before", contents.text.clone()));
         }
         if !self.quota.changes.is_empty() {
             self.describe_quota(&mut report);

@@ -50,7 +50,12 @@ impl LeadershipTransfer {
     /// Selects the member `name`, or else the fastest follower.
     pub async fn open(environment: Environment, name: Option<&str>) -> Result<Self, ShownError> {
         let cluster = environment.cluster().without_helper_pod();
-        let observation = observe_twice(&cluster).await?;
+        let first = cluster.observe_without_hashes().await?;
+        // A mistyped name must not wait for the measurement.
+        if let Some(name) = name.filter(|_| ClusterView::new(&first).quorum.healthy_voters > 0) {
+            target::find(&first, name, /* is_node */ false)?;
+        }
+        let observation = observe_again(&cluster, &first).await?;
         let view = ClusterView::new(&observation);
         let successor = match name {
             // Skip the lookup, so that the user learns of the lost quorum instead of an unknown name.
@@ -191,8 +196,7 @@ fn unfinished_transfers(context: &Context) -> Result<Vec<Run>, ShownError> {
 }
 
 /// Samples the metrics twice, because a disk may have become slow only recently. Also requests HashKV.
-async fn observe_twice(cluster: &Cluster) -> Result<Observation, ShownError> {
-    let first = cluster.observe_without_hashes().await?;
+async fn observe_again(cluster: &Cluster, first: &Observation) -> Result<Observation, ShownError> {
     let has_metrics = first.members.iter().any(|m| m.metrics.value().is_some());
     if !has_metrics {
         return cluster.observe_members(/* with_hashes */ true).await;

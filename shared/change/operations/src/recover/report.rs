@@ -9,7 +9,7 @@ use cli::output::Style;
 use diagnosis::blockers::CLUSTER_API_WARNING;
 use engine::journal::Outcome;
 use engine::{Report, Summary, Table};
-use recovery::{Candidate, Lineage, Loss, Role};
+use recovery::{Candidate, Lineage, Loss, Presence, Role};
 use serde_json::json;
 
 use super::Recovery;
@@ -190,7 +190,11 @@ fn row(member: &Candidate) -> Vec<String> {
     vec![
         member.name.clone(),
         format!("{:?}", member.role).to_lowercase(),
-        format!("{:?}", member.presence).to_lowercase(),
+        match member.presence {
+            // The member itself may respond.
+            Presence::Unreachable => "node not reached".to_owned(),
+            presence => format!("{presence:?}").to_lowercase(),
+        },
         cell(member.log.map(|log| log.end.term.to_string())),
         cell(member.log.map(|log| log.end.index.to_string())),
         cell(applied.map(|state| state.revision.to_string())),

@@ -252,7 +252,7 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Whether the member's machine may have been deleted or rebuilt.
-    fn may_be_gone(&self, member: &MemberView<'_>) -> bool {
+    pub fn may_be_gone(&self, member: &MemberView<'_>) -> bool {
         use ProbeErrorKind::{DialTimeout, Dns, NoRoute, Refused};
         // A member with a loopback peer URL is on the same machine as its peers.
         if member.listed().is_some_and(|it| {

@@ -293,6 +293,8 @@ fn is_leader_flapping(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
 fn is_minor(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
     signature.severity == Severity::Info
         || hit.count < u64::from(signature.min_count)
+        // A peer that shuts down forgets the other members a moment before it closes its port.
+        || (signature.id == "member-not-found" && is_one_burst(hit))
         // Raft has listed every voter only once the member is ready.
         || (signature.id == "zombie-members" && !hit.peers.is_empty() && scan.run.ready_line.is_none())
         || (signature.id == "expensive-read" && has_mostly_waited(scan))
@@ -300,6 +302,11 @@ fn is_minor(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
         || (signature.id == "rke2-kubelet-exits" && !is_unreachable(scan))
         || (signature.is_slow_request() && is_rare_and_brief(hit, scan))
         || is_stale(signature, hit, scan)
+}
+
+fn is_one_burst(hit: &Hit) -> bool {
+    let times = hit.first.time.zip(hit.last.time);
+    times.is_some_and(|(first, last)| last.duration_since(first) < SignedDuration::from_secs(10))
 }
 
 fn is_unreachable(scan: &Scan) -> bool {

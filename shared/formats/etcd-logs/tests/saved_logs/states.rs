@@ -202,3 +202,20 @@ fn a_rejected_health_check_is_not_a_certificate_problem() {
     }
     assert_eq!(cause(&diagnose(rejected(9))), "tls-san");
 }
+
+#[test]
+fn a_peer_that_shuts_down_is_not_a_wrong_member_list() {
+    let log = |step: i64| {
+        let lines = (0..12).map(|it| {
+            zap(
+                5 + it * step,
+                "warn",
+                "failed to find remote peer in cluster",
+                "",
+            )
+        });
+        start(0, "a", "3.5.19") + &ready(1) + &String::from_iter(lines)
+    };
+    assert_eq!(diagnose(log(0)).verdict, Verdict::Sound);
+    assert_eq!(cause(&diagnose(log(2))), "member-not-found");
+}

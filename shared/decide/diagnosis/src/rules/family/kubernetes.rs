@@ -75,7 +75,10 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     };
     if let Some(Err(reason)) = &kubernetes.reachable {
         let cause = "the API server did not respond to a request";
-        let finding = API_DOWN.finding(Subject::Cluster, cause);
+        let mut finding = API_DOWN.finding(Subject::Cluster, cause);
+        if view.quorum_holds() {
+            finding = finding.with_remedy("etcd has a quorum, so check kube-apiserver on the nodes, and the network path to it.");
+        }
         findings.push(finding.with_evidence(format!("API server {}", kubernetes.server), reason));
     }
     for node in &kubernetes.nodes {

@@ -301,3 +301,14 @@ fn a_snapshot_is_downloaded_and_its_remote_copy_is_cleared() {
     ];
     assert_eq!(snapshot_commands(&observation), from_here);
 }
+
+#[test]
+fn without_a_kubeconfig_the_advice_names_each_host() {
+    let mut observation = cluster(2);
+    (observation.access.via, observation.kubernetes) = (model::Via::Endpoints, None);
+    observation.access.flags = vec!["--endpoints https://10.0.0.1:2379".to_owned()];
+    assert_eq!(
+        crate::rules::Commands(&observation).health_over_ssh(),
+        "kubectl etcd-health --endpoints https://10.0.0.1:2379 --ssh 10.0.0.1 --ssh 10.0.0.2"
+    );
+}
