@@ -32,7 +32,7 @@ fn it_diagnoses_repairs_and_removes_the_cluster() {
         &[
             "DEGRADED",
             "db-multiref",
-            "$ kubectl etcd-replace node etcd-n2",
+            "$ kubectl etcd-replace repair",
             "(exit code 4)",
             "$ kubectl etcd-replace repair",
             "(exit code 0)",

@@ -148,10 +148,11 @@ fn kubectl_runs_it_and_the_table_can_be_read() {
         .run();
     answer.assert_exit(4, &[]);
     let first = answer.stdout.lines().next().unwrap_or_default();
-    assert!(
-        first.starts_with("DEGRADED  1 of 3 members is down (etcd-n2)"),
-        "{first}"
+    assert_eq!(
+        first,
+        "DEGRADED  etcd-n2: a page of the database is referenced twice"
     );
+    answer.assert_stdout("1 of 3 members is down (etcd-n2)");
     let row = answer
         .stdout
         .lines()
@@ -159,7 +160,11 @@ fn kubectl_runs_it_and_the_table_can_be_read() {
         .unwrap_or_default();
     assert!(row.contains("CRASH LOOP"), "{}", answer.stdout);
     answer.assert_stdout("[db-multiref]");
-    answer.assert_stdout("$ kubectl etcd-replace node etcd-n2");
+    let last = answer.stdout.lines().last().unwrap_or_default();
+    assert!(
+        last.starts_with("   $ kubectl etcd-replace repair "),
+        "{last}"
+    );
     assert!(
         !answer.stdout.contains('\u{1b}'),
         "no colour without a terminal"

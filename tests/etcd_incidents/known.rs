@@ -32,6 +32,16 @@ fn assert_one_choice(mut site: Site, choice: usize) {
         &["Lost, because only", "secrets in shop", "or choice B"],
     );
     assert_lacks(&text, "=W0");
+    let commands = Vec::from_iter(printed_commands(&text));
+    assert!(
+        commands.len() == 2 && commands.iter().all(|it| it.contains("repair --keep")),
+        "{text}"
+    );
+    site.user.expect_replace(
+        "repair --yes --keep n4",
+        3,
+        &["selects none", "Nothing was changed"],
+    );
     assert_eq!(site.repair_and_check(|_| choice).len(), 1);
 }
 
@@ -127,9 +137,40 @@ fn a_member_that_ran_alone_and_is_corrupt() {
 #[test]
 fn a_frozen_and_a_forced_member() {
     let mut site = Site::after("frozen", &[Write, Freeze(2), Kill(1), Force(1)]);
-    // The operator confirms the forced start, and then the return of each member that it removed.
+    // The operator confirms the forced start, and then the return of both members that it removed.
     let followed = site.repair_and_check(|_| 0);
-    assert!(followed.len() == 3 && followed.iter().any(|line| line.contains("node n3")));
+    assert!(
+        followed.len() == 2 && followed[1].contains("repair --"),
+        "{followed:?}"
+    );
+}
+
+#[test]
+fn a_choice_lists_the_writes_of_a_third_member() {
+    // n1 runs alone on old data. n2 and n3 are stopped, and n3 has the later writes.
+    let events = [
+        Write,
+        Backup,
+        Write,
+        Kill(1),
+        Write,
+        Kill(2),
+        Kill(0),
+        GoBack(0, Files::All),
+        Force(0),
+    ];
+    let site = Site::after("third", &events);
+    site.shell(0, "systemctl daemon-reload; systemctl restart etcd");
+    site.etcdctl(&["put", "/forced", "1"]);
+    let text = site.user.expect_replace("repair --yes", 3, &[]);
+    let mut choices = text.split("or choice ");
+    let keeps_n2 = choices.find(|it| it.contains("--keep n2")).unwrap();
+    assert_contains(keeps_n2, "only n3 has them");
+    site.user
+        .expect_replace("repair --keep n2 --dry-run", 4, &["only n3 has them"]);
+    site.user
+        .expect_replace("repair --destroyed n3 --yes", 3, &["contradicts"]);
+    assert_eq!(site.user.count("begun"), 0);
 }
 
 #[test]

@@ -9,6 +9,7 @@ mod generator;
 mod known;
 mod ledger;
 mod operator;
+mod screen;
 mod site;
 
 /// `ETCD_INCIDENT_SEEDS` selects seeds and ranges, such as `0-99` or `4,17`. `ETCD_INCIDENT_PLUGINS` names a

@@ -8,11 +8,17 @@ use lab::{items_if_any, printed_commands};
 use serde_json::Value;
 
 use crate::ledger::stored;
+use crate::screen::{self, TERMINAL};
 use crate::site::{NODES, Site};
 
 const MAX_REPAIRS: usize = 5;
 const MAX_REFERRALS: usize = 4;
-const CONSENTS: [&str; 3] = ["--even-if-more-data", "--accept-data-loss", "--overwrite"];
+const CONSENTS: [&str; 4] = [
+    "--keep",
+    "--even-if-more-data",
+    "--accept-data-loss",
+    "--overwrite",
+];
 
 impl Site {
     /// Repairs the cluster under a writer. `pick` selects one of so many choices. Returns the commands that were
@@ -21,18 +27,28 @@ impl Site {
         self.ledger
             .keep_those_in(&NODES.map(|node| self.data_dir(node)));
         let (writer, mut followed) = (self.writer(), Vec::new());
+        screen::check_report(
+            &self
+                .user
+                .run(&format!("{TERMINAL} {}", self.user.health("")))
+                .stdout,
+        );
         let has_ended = (0..MAX_REPAIRS).any(|_| {
             let listed = self.listed_keys();
             let output = self
                 .user
                 .run(&self.user.replace("repair --yes -o json --wait 40s"));
             assert_eq!(listed, self.listed_keys(), "`repair --yes` gave up data");
+            screen::check_repair(&output.stderr);
             if output.code == Some(0) && self.is_complete() {
                 return true;
             }
             let report: Value = output.stdout.parse().unwrap_or_default();
             self.declare_copies_outdated(&report);
             let commands = |advice: &Value| -> Vec<String> {
+                if let Some(answer) = advice["answer"].as_str() {
+                    return vec![answer.to_owned()];
+                }
                 let lines = items_if_any(&advice["commands"]).filter_map(Value::as_str);
                 // No machine is gone or retired here.
                 lines
@@ -116,9 +132,11 @@ impl Site {
                 "timeout 180 sh -c {}",
                 shlex::try_quote(&format!("{line}{yes}")).unwrap()
             ));
+            // A repair that stops again asks its next question when it is run again.
+            let is_answer = line.contains("etcd-replace repair");
             followed.push(line);
             match printed_commands(&output.stderr).find(|next| next.contains("etcd-replace ")) {
-                Some(next) if output.code == Some(3) => line = next.to_owned(),
+                Some(next) if output.code == Some(3) && !is_answer => line = next.to_owned(),
                 _ => return,
             }
         }

@@ -72,7 +72,7 @@ pub fn succeeds(stand: &Stand) {
 pub fn fails_with_the_diagnosis(stand: &Stand) {
     let (code, log) = run_job(stand, "broken");
     assert_eq!(code, 4, "{log}");
-    assert_contains(&log, &format!("member {}: ", stand.name(1)));
+    assert_contains(&log, &format!("DEGRADED  {}: ", stand.name(1)));
     assert_contains(&log, " --ssh ");
 }
 

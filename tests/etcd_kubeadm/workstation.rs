@@ -68,7 +68,7 @@ pub fn the_advised_ssh_command_repairs_the_cluster(stand: &Stand) {
             command = advised(&command);
         }
         assert!(
-            command.starts_with("kubectl etcd-replace node n2") && command.contains("ubuntu@"),
+            command.starts_with("kubectl etcd-replace repair") && command.contains("ubuntu@"),
             "{command}"
         );
         // There is no terminal to confirm on.

@@ -7,7 +7,7 @@ use lab::{User, eventually};
 /// The `defrag` command that health prints for `finding`, with `--yes`.
 pub fn advised_defrag(user: &User, finding: &str) -> String {
     eventually("the advice to defragment", || {
-        let text = user.run(&user.health("")).stdout;
+        let text = user.run(&user.health("-o wide")).stdout;
         let is_advised = text.contains(finding) && !text.contains("Do not defragment yet");
         printed(&text, "defrag").filter(|_| is_advised).ok_or(text)
     })

@@ -49,7 +49,9 @@ fn displaced_data_is_not_started_and_a_run_without_a_quorum_is_abandoned() {
         lab.node(0).address,
         lab.node(1).address
     );
-    let report = user.run(&user.health(&all_nodes)).stdout;
+    let report = user
+        .run(&user.health(&format!("{all_nodes} -o wide")))
+        .stdout;
     assert!(!report.contains("etcd-replace node"));
     let resume_recovery = printed(&report, "resume").unwrap();
 
@@ -96,7 +98,10 @@ fn a_recovery_does_not_start_members_that_were_wiped_meanwhile() {
     user.expect(abandon, 4, &["still unfinished"]);
     let abandon = format!("{abandon} --yes");
     colleague.expect(&abandon, 0, &["no journal", "Removed the run's lock"]);
-    lab::assert_lacks(&user.run(&user.health("")).stdout, "etcd-replace resume");
+    lab::assert_lacks(
+        &user.run(&user.health("-o wide")).stdout,
+        "etcd-replace resume",
+    );
     user.expect(&abandon, 0, &["nothing was undone"]);
     user.expect(&abandon, 2, &["no node that could be checked has its lock"]);
 }

@@ -89,7 +89,7 @@ fn other_users_are_told_what_is_missing(user: &User, release: &EtcdRelease) {
 fn a_full_learner_is_removed_first(user: &User) {
     let defrag = user.replace(&format!("defrag --yes {ROOT}"));
     user.expect(&defrag, REFUSED, &["the learner m3", "(learner-full)"]);
-    let report = user.run(&user.health(ROOT)).stdout;
+    let report = user.run(&user.health(&format!("{ROOT} -o wide"))).stdout;
     assert!(!report.contains("s3cret"));
     for verb in ["remove m3", "defrag"] {
         let command = printed(&report, verb).unwrap();
@@ -101,7 +101,7 @@ fn a_full_learner_is_removed_first(user: &User) {
 fn a_lost_quorum_is_diagnosed(user: &User) {
     let login = format!("{ROOT} --command-timeout 3s");
     let report = until("the loss of the quorum", PATIENCE, || {
-        let text = user.run(&user.health(&login)).stdout;
+        let text = user.run(&user.health(&format!("{login} -o wide"))).stdout;
         let is_lost = text.contains("quorum-lost") && text.contains("access-login-timeout");
         is_lost.then(|| text.clone()).ok_or(text)
     });

@@ -76,7 +76,7 @@ fn an_interrupted_repair_excludes_other_runs_and_is_resumed() {
     user.expect(
         &user.replace("repair --dry-run"),
         4,
-        &["node n3", "changed nothing"],
+        &["n3: Replace", "changed nothing"],
     );
     user.expect(&user.replace("repair"), 4, &["confirm with `--yes`"]);
     assert_eq!(user.count("begun"), 0);

@@ -203,10 +203,11 @@ impl Site {
     /// Waits until the plan of the health report has these commands of the plugin, in this order.
     pub fn wait_for_plan(&self, verbs: &[&str]) {
         eventually("the plan", || {
-            let report = self.user.run(&self.user.health("")).stdout;
+            let report = self.user.run(&self.user.health("-o wide")).stdout;
             let commands = report.split("$ kubectl etcd-replace ").skip(1);
             let is_expected = commands
                 .filter_map(|it| it.split(' ').next())
+                .filter(|verb| *verb != "repair")
                 .eq(verbs.iter().copied());
             is_expected.then_some(()).ok_or(report)
         });

@@ -68,9 +68,8 @@ impl Operator {
     pub fn report(&self, id: &str) -> String {
         let report = eventually(id, || {
             let report = self.health("").stdout;
-            let is_first = report
-                .lines()
-                .any(|line| line.starts_with("1. ") && line.contains(id));
+            let first = report.split("\n\n").nth(2).and_then(|it| it.lines().next());
+            let is_first = first.is_some_and(|line| line.contains(id));
             is_first.then(|| report.clone()).ok_or(report)
         });
         assert!(!report.starts_with("UNKNOWN"));

@@ -68,7 +68,7 @@ pub fn restart_and_rollback(site: &Site<'_>) {
             &["remove"],
             || (),
         );
-        site.user.expect_health("", 4, &["resume"]);
+        site.user.expect_health("-o wide", 4, &["resume"]);
         site.user.expect_replace("rollback --yes", 0, &[]);
     });
     assert_eq!(site.etcdctl("member list"), members);

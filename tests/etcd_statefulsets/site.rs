@@ -99,7 +99,7 @@ impl<'a> Site<'a> {
     pub fn wait_for_report(&self, phrase: &str) -> String {
         let report = until(phrase, PATIENCE, || {
             std::thread::sleep(Duration::from_secs(2));
-            let text = lab::Output::of(&mut self.user.shell(&self.user.health(""))).text();
+            let text = lab::Output::of(&mut self.user.shell(&self.user.health("-o wide"))).text();
             require(text.contains(phrase), &text).map(|()| text)
         })
         .unwrap();

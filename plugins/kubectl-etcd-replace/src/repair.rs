@@ -1,31 +1,34 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Runs the automatic steps of the plan, and observes the cluster again after each operation.
+//! Runs the automatic steps of the plan and those that the operator has answered, and observes the cluster again
+//! after each operation.
 
-mod choice;
+pub mod answers;
+mod question;
+mod screen;
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use base::error::{Kind, ShownError};
-use base::wrap::TextWidth;
 use cli::output::Printer;
 use cluster::access::args::AccessArgs;
 use cluster::access::{open, prompt_for_password};
 use cluster::observe::{ObserveOptions, observe};
 use diagnosis::blockers::CLUSTER_API_WARNING;
-use diagnosis::report::{Assessment, Severity, Verdict};
-use diagnosis::rules::{grouped, recheck};
+use diagnosis::report::{Assessment, Verdict};
+use diagnosis::rules::recheck;
 use engine::interrupt::cancel_on_interrupt;
 use engine::journal::{load_runs, unfinished_runs};
-use engine::output::{self, Format};
+use engine::output::Format;
+use engine::presenter::Presenter;
 use engine::{Environment, Options, RepairProgress, Report, command};
-use health_report::{ReportOptions, render_plan, verdict_line};
-use operations::repair::{Performed, perform};
-use planner::{
-    Action, Choice, Command, Need, Operation, Plan, Refusal, RefusalId, Remedy, Step, StepKind,
-};
-use serde_json::json;
+use operations::repair::{Performed, Work, perform};
+use planner::{Command, KeptData, Operation, Plan, Refusal, RefusalId, Step, StepKind};
 
+use self::answers::{Answers, add_new, work_of};
+use self::question::{Question, step_after};
+use self::screen::Ending;
 use crate::args::{environment, parse_access_flags};
 use crate::exit;
 
@@ -36,18 +39,30 @@ pub struct Repair {
     environment: Environment,
     access: AccessArgs,
     progress: RepairProgress,
-    format: Format,
+    presenter: Presenter,
+    is_dry_run: bool,
+    /// The answers that are not used up.
+    answers: Answers,
+    /// The members whose data the operator has given up, as it was compared when `--keep` was applied.
+    given_up: Vec<KeptData>,
     reports: Vec<Report>,
+    /// Whether an operation without a report has run: one that halted, or the one that `resume` finished.
+    has_other_changes: bool,
     /// Why the last operation did not run or finish.
     refusals: Vec<Refusal>,
+    /// The plan as it was before a refusal took the place of its first step.
+    dropped_steps: Vec<Step>,
+    /// Whether `refusals` only concern a join that the cluster does not need.
+    is_join_optional: bool,
+    shown_problems: BTreeSet<String>,
+    is_question_shown: bool,
 }
 
-#[derive(Clone, Copy, PartialEq)]
-enum Ending {
-    Done,
-    Planned,
-    Stopped,
-    Failed(u8),
+/// What follows an operation.
+enum Next {
+    /// Goes on with this state and its plan.
+    Continue(Box<Assessment>),
+    Exit(u8),
 }
 
 impl Repair {
@@ -55,6 +70,7 @@ impl Repair {
         mut options: Options,
         access: &AccessArgs,
         progress: RepairProgress,
+        answers: Answers,
         format: Format,
         printer: Printer,
     ) -> Result<Self, ShownError> {
@@ -66,21 +82,39 @@ impl Repair {
         Ok(Self {
             environment: environment(options, access.clone(), printer)?,
             access,
+            presenter: Presenter {
+                printer,
+                format,
+                yes: progress.yes,
+            },
+            has_other_changes: !progress.confirmed.is_empty() || !progress.tried.is_empty(),
             progress,
-            format,
+            is_dry_run: false,
+            answers,
+            given_up: Vec::new(),
             reports: Vec::new(),
             refusals: Vec::new(),
+            dropped_steps: Vec::new(),
+            is_join_optional: false,
+            shown_problems: BTreeSet::new(),
+            is_question_shown: false,
         })
     }
 
     /// Shows the plan, and changes nothing.
     pub async fn show(&mut self) -> Result<u8, ShownError> {
+        self.is_dry_run = true;
         let mut assessment = cancel_on_interrupt(self.assess()).await?;
-        self.compare_choices(&mut assessment.plan).await?;
+        Box::pin(self.check_answers(&mut assessment)).await?;
+        let mut is_answered = false;
         if assessment.plan.automatic_steps().is_empty() {
+            let question = Box::pin(self.pose(&mut assessment)).await?;
+            is_answered = self.take_answer(&mut assessment, &question).is_some();
+        }
+        if assessment.plan.automatic_steps().is_empty() && !is_answered {
             return self.stop(&assessment);
         }
-        if self.format == Format::Text {
+        if self.presenter.format == Format::Text {
             self.print_state(&assessment);
         }
         self.environment
@@ -90,119 +124,219 @@ impl Repair {
     }
 
     pub async fn run(&mut self) -> Result<u8, ShownError> {
-        let printer = self.environment.printer;
         let mut assessment = cancel_on_interrupt(self.assess()).await?;
+        Box::pin(self.check_answers(&mut assessment)).await?;
         loop {
-            let Some((operation, flags)) = self.next_operation(&assessment.plan) else {
-                self.compare_choices(&mut assessment.plan).await?;
-                if self.next_operation(&assessment.plan).is_some() {
-                    continue;
-                }
-                match Box::pin(self.offer_choices(&assessment)).await? {
-                    None => return self.stop(&assessment),
-                    Some(exit::DONE) => {
+            let mut question = Question::default();
+            if self.next_operation(&assessment.plan).is_none() {
+                question = Box::pin(self.pose(&mut assessment)).await?;
+            }
+            let (work, flags) =
+                if let Some((operation, flags)) = self.next_operation(&assessment.plan) {
+                    // Resuming a run that was just refused would only be refused again.
+                    let resumes_refused =
+                        !self.refusals.is_empty() && matches!(operation, Operation::Resume { .. });
+                    if self.progress.tried.contains(&operation) || resumes_refused {
+                        let warning = format!(
+                            "`{}` did not help, so it is not repeated",
+                            operation.arguments()
+                        );
+                        self.environment.printer.warning(&warning);
+                        return self.stop(&assessment);
+                    }
+                    if !self.confirm(&assessment).await? {
+                        return self.end(&assessment, Ending::Planned);
+                    }
+                    self.progress.tried.push(operation.clone());
+                    self.environment.printer.note(&operation.announcement());
+                    (Work::Planned(operation), flags)
+                } else if let Some(answered) = self.take_answer(&mut assessment, &question) {
+                    answered
+                } else {
+                    let Some(answers) = self.ask(&assessment, &question).await? else {
+                        return self.stop(&assessment);
+                    };
+                    self.answers.add(&answers);
+                    self.progress.tried.clear();
+                    let Some(answered) = self.take_answer(&mut assessment, &question) else {
+                        // The answer was an override, with which the refused operation can run.
                         self.refusals.clear();
-                        self.progress.tried.clear();
-                    }
-                    Some(code) => return Ok(code),
-                }
-                assessment = cancel_on_interrupt(self.assess()).await?;
-                continue;
-            };
-            // Resuming a run that was just refused would only be refused again.
-            let resumes_refused =
-                !self.refusals.is_empty() && matches!(operation, Operation::Resume { .. });
-            if self.progress.tried.contains(&operation) || resumes_refused {
-                printer.warning(&format!(
-                    "`{}` did not help, so it is not repeated",
-                    operation.arguments()
-                ));
-                return self.stop(&assessment);
-            }
-            if !self.confirm(&assessment).await? {
-                return self.end(&assessment, Ending::Planned);
-            }
-
-            self.progress.tried.push(operation.clone());
-            self.refusals.clear();
-            printer.note(&format!("running `{}`", operation.arguments()));
-            let began = Instant::now();
-            match self.perform(&operation, &flags).await {
-                Ok(Performed::Done(report)) => {
-                    match self.format {
-                        Format::Text => {
-                            output::print_report(printer, self.format, &report, began.elapsed())?
-                        }
-                        _ => report.warnings.iter().for_each(|it| printer.warning(it)),
-                    }
-                    self.reports.push(*report);
-                    // These depend on the state of the other members, which has changed.
-                    self.progress.tried.retain(|it| {
-                        *it == operation
-                            || !matches!(it, Operation::Resume { .. } | Operation::CompareFiles)
-                    });
-                }
-                Ok(Performed::NothingToDo) => {}
-                Ok(Performed::Declined) => return self.end(&assessment, Ending::Planned),
-                Ok(Performed::NeedsDecision(remedy)) => {
-                    replace_first_step(&mut assessment.plan, StepKind::Decision, remedy);
-                    return self.stop(&assessment);
-                }
-                // The members have started by themselves since the check.
-                Ok(Performed::Refused(refusals))
-                    if refusals.iter().all(|it| it.id == RefusalId::HasQuorum) => {}
-                Ok(Performed::Refused(refusals)) => {
-                    let (kind, remedy) = step_after(&refusals, Command::run(operation, &flags));
-                    // That the members are intact is a result, and the next step states it.
-                    if kind != StepKind::Automatic
-                        || refusals.iter().any(|it| it.id != RefusalId::MembersIntact)
-                    {
-                        self.print_reasons(&refusals);
-                    }
-                    replace_first_step(&mut assessment.plan, kind, remedy);
-                    self.refusals = refusals;
-                    continue;
-                }
-                Ok(Performed::Halted(halted)) if halted.exit_code == exit::REFUSED => {
-                    self.refusals = halted.refusals;
-                    if self
-                        .refusals
-                        .iter()
-                        .any(|it| it.id == RefusalId::MoreDataThanHere)
-                    {
-                        let (kind, remedy) =
-                            step_after(&self.refusals, Command::run(operation, &flags));
-                        replace_first_step(&mut assessment.plan, kind, remedy);
+                        assessment = cancel_on_interrupt(self.assess()).await?;
                         continue;
-                    }
-                    // Another member has failed, so the operation may help once that one is back.
-                    if self.refusals.iter().any(|it| it.id.awaits_other_steps())
-                        && let Some(next) = self.assess_after_second_failure(&operation).await
-                    {
-                        self.progress.tried.pop();
-                        assessment = next;
-                        continue;
-                    }
-                }
-                Ok(Performed::Halted(halted)) => {
-                    if halted.exit_code == exit::FAILED
-                        && let Some(next) = self.assess_after_second_failure(&operation).await
-                    {
-                        assessment = next;
-                        continue;
-                    }
-                    return self.fail(assessment, halted.exit_code).await;
-                }
-                Err(error) => {
-                    printer.error(&error);
-                    return self.fail(assessment, exit::of_error(error.kind())).await;
-                }
+                    };
+                    answered
+                };
+            match Box::pin(self.carry_out(work, &flags, assessment)).await? {
+                Next::Continue(next) => assessment = *next,
+                Next::Exit(code) => return Ok(code),
             }
-            assessment = cancel_on_interrupt(self.assess()).await?;
         }
     }
 
-    async fn assess(&self) -> Result<Assessment, ShownError> {
+    /// Returns the work of the choice that the answers select, and leaves only that choice in the plan. It uses up the
+    /// answer, so that nothing is repeated and no later loss is accepted.
+    fn take_answer(
+        &mut self,
+        assessment: &mut Assessment,
+        question: &Question,
+    ) -> Option<(Work, Vec<String>)> {
+        let is_allowed = |work: &Work| match work {
+            Work::Keep(data) if self.is_given_up(data) => true,
+            _ => self.answers.allows(work, assessment),
+        };
+        let choices = &assessment.plan.steps.first()?.remedy.choices;
+        let (choice, (work, flags)) = choices.iter().find_map(|it| {
+            Some((
+                it.clone(),
+                work_of(it).filter(|(work, _)| is_allowed(work))?,
+            ))
+        })?;
+        let flags = flags.to_vec();
+        match &work {
+            Work::Keep(KeptData::Cluster { replaced, .. }) => {
+                if self.answers.keep.take().is_some() {
+                    self.given_up.clone_from(&question.compared);
+                }
+                self.given_up.retain(|it| !matches!(it, KeptData::Cluster { replaced: name, .. } if name == replaced));
+                self.answers.rejoin.retain(|it| it != replaced);
+            }
+            Work::Keep(KeptData::Member { .. }) => self.answers.keep = None,
+            Work::Rejoin(member) => self.answers.rejoin.retain(|it| it != member),
+            Work::RemoveDestroyed(member) => self.answers.destroyed.retain(|it| it != member),
+            Work::Planned(_) => {}
+        }
+        let remedy = &mut assessment.plan.steps[0].remedy;
+        remedy.commands.clone_from(&choice.commands);
+        remedy.choices = vec![choice];
+        Some((work, flags))
+    }
+
+    /// Whether `--keep` has covered this member. A loss that its comparison did not show then is not covered.
+    fn is_given_up(&self, data: &KeptData) -> bool {
+        let KeptData::Cluster { replaced, .. } = data else {
+            return false;
+        };
+        let with_loss = KeptData::Cluster {
+            replaced: replaced.clone(),
+            accept_data_loss: true,
+        };
+        self.given_up.contains(data) || self.given_up.contains(&with_loss)
+    }
+
+    async fn carry_out(
+        &mut self,
+        work: Work,
+        flags: &[String],
+        mut assessment: Assessment,
+    ) -> Result<Next, ShownError> {
+        let operation = match &work {
+            Work::Planned(operation) => operation.clone(),
+            Work::Keep(KeptData::Member { .. }) => Operation::CompareFiles,
+            Work::RemoveDestroyed(member) => Operation::Remove {
+                member: member.clone(),
+            },
+            Work::Rejoin(member)
+            | Work::Keep(KeptData::Cluster {
+                replaced: member, ..
+            }) => Operation::Replace {
+                member: member.clone(),
+                also_remove: Vec::new(),
+            },
+        };
+        let refused = Command::run(operation.clone(), flags);
+        (self.refusals, self.is_join_optional) = (Vec::new(), false);
+        let began = Instant::now();
+        match self.perform(&work, flags).await {
+            Ok(Performed::Done(report)) => {
+                self.presenter.finished(&report, began.elapsed());
+                self.reports.push(*report);
+                // A loss that shows only after a change was not part of the question.
+                if let Some(name) = self.answers.keep.take() {
+                    let warning = format!(
+                        "`--keep {name}` was not used, because this step gave no choice of data"
+                    );
+                    self.environment.printer.warning(&warning);
+                }
+                // These depend on the state of the other members, which has changed.
+                self.progress.tried.retain(|it| {
+                    *it == operation
+                        || !matches!(it, Operation::Resume { .. } | Operation::CompareFiles)
+                });
+            }
+            Ok(Performed::NothingToDo) => {}
+            Ok(Performed::Declined) => {
+                return self.end(&assessment, Ending::Planned).map(Next::Exit);
+            }
+            Ok(Performed::NeedsDecision(remedy)) => {
+                self.replace_first_step(&mut assessment.plan, StepKind::Decision, remedy);
+                return self.stop(&assessment).map(Next::Exit);
+            }
+            // The members have started by themselves since the check.
+            Ok(Performed::Refused(refusals))
+                if refusals.iter().all(|it| it.id == RefusalId::HasQuorum) => {}
+            Ok(Performed::Refused(refusals)) => {
+                // Another member has failed since the check, so the verdict and the plan are outdated.
+                if refusals.iter().any(|it| it.id == RefusalId::QuorumLost)
+                    && let Some(next) = self.assess_after_second_failure(&operation).await
+                {
+                    self.progress.tried.retain(|it| *it != operation);
+                    return Ok(Next::Continue(Box::new(next)));
+                }
+                let (kind, remedy) = step_after(&refusals, refused);
+                self.replace_first_step(&mut assessment.plan, kind, remedy);
+                self.refusals = refusals;
+                return Ok(Next::Continue(Box::new(assessment)));
+            }
+            Ok(Performed::Halted(halted)) if halted.exit_code == exit::REFUSED => {
+                (self.refusals, self.has_other_changes) = (halted.refusals, true);
+                if self
+                    .refusals
+                    .iter()
+                    .any(|it| it.id == RefusalId::MoreDataThanHere)
+                {
+                    let (kind, remedy) = step_after(&self.refusals, refused);
+                    self.replace_first_step(&mut assessment.plan, kind, remedy);
+                    return Ok(Next::Continue(Box::new(assessment)));
+                }
+                // Another member has failed, so the operation may help once that one is back.
+                if self.refusals.iter().any(|it| it.id.awaits_other_steps())
+                    && let Some(next) = self.assess_after_second_failure(&operation).await
+                {
+                    self.progress.tried.retain(|it| *it != operation);
+                    return Ok(Next::Continue(Box::new(next)));
+                }
+            }
+            Ok(Performed::Halted(halted)) => {
+                self.has_other_changes = true;
+                if halted.exit_code == exit::FAILED
+                    && let Some(next) = self.assess_after_second_failure(&operation).await
+                {
+                    return Ok(Next::Continue(Box::new(next)));
+                }
+                return self
+                    .fail(assessment, halted.exit_code)
+                    .await
+                    .map(Next::Exit);
+            }
+            Err(error) => {
+                self.environment.printer.error(&error);
+                return self
+                    .fail(assessment, exit::of_error(error.kind()))
+                    .await
+                    .map(Next::Exit);
+            }
+        }
+        Ok(Next::Continue(Box::new(
+            cancel_on_interrupt(self.assess()).await?,
+        )))
+    }
+
+    fn has_changed_nothing(&self) -> bool {
+        self.reports.is_empty() && !self.has_other_changes
+    }
+
+    async fn assess(&mut self) -> Result<Assessment, ShownError> {
+        (self.dropped_steps, self.is_join_optional) = (Vec::new(), false);
         let (settings, mut pauses) = (&self.environment.settings, SETTLE_PAUSES.into_iter());
         loop {
             let access = Box::pin(open(settings.clone())).await?;
@@ -210,7 +344,8 @@ impl Repair {
             observation.unfinished_runs = unfinished_runs(&observation);
             let election_wait = recheck::election_wait(&observation);
             let mut assessment = cluster::assess(observation);
-            let is_stuck = assessment.verdict > Verdict::Warning
+            let is_stuck = !self.is_dry_run
+                && assessment.verdict > Verdict::Warning
                 && (assessment
                     .plan
                     .steps
@@ -239,7 +374,7 @@ impl Repair {
     }
 
     /// Returns the new state if a replacement has halted, and the plan now begins with the repair of another member.
-    async fn assess_after_second_failure(&self, halted: &Operation) -> Option<Assessment> {
+    async fn assess_after_second_failure(&mut self, halted: &Operation) -> Option<Assessment> {
         if !matches!(halted, Operation::Replace { .. } | Operation::Resume { .. }) {
             return None;
         }
@@ -253,22 +388,16 @@ impl Repair {
     /// Returns the first step's operation with its access flags, unless that step needs the operator.
     fn next_operation(&self, plan: &Plan) -> Option<(Operation, Vec<String>)> {
         let step = plan.steps.first()?;
-        let command = step.remedy.commands.iter().find(|it| !it.is_read_only())?;
-        let Action::Run {
-            operation,
-            access_flags,
-        } = command.action()
-        else {
-            return None;
-        };
+        let (operation, access_flags) = step.operation()?;
         // Whether a removed member should join again is a choice, unless this repair removed it for that purpose.
         let was_removed_here = |name| {
-            self.progress.tried.iter().any(|it| matches!(it, Operation::Replace { also_remove, .. } if also_remove.contains(name)))
+            let mut tried = self.progress.tried.iter();
+            tried.any(|it| matches!(it, Operation::Replace { also_remove, .. } if also_remove.contains(name)))
         };
         let is_rejoin = matches!(operation, Operation::Replace { member, .. } if was_removed_here(member))
             && step.remedy.choices.iter().all(|it| it.loses.is_none());
         (step.kind == StepKind::Automatic || is_rejoin)
-            .then(|| (operation.clone(), access_flags.clone()))
+            .then(|| (operation.clone(), access_flags.to_vec()))
     }
 
     /// Shows the plan and asks, unless the user has already agreed to all of its operations in this order.
@@ -284,41 +413,37 @@ impl Repair {
             return Ok(true);
         }
 
-        let mut unchanged = "nothing was changed";
-        if self
-            .progress
-            .tried
-            .iter()
-            .any(|it| *it != Operation::CompareFiles)
-        {
-            printer.note("The rest of the plan has changed.");
-            unchanged = "nothing more was changed";
-        }
+        let unchanged = match self.has_changed_nothing() {
+            true => "nothing was changed",
+            false => "nothing more was changed",
+        };
         self.print_state(assessment);
         if assessment.observation.has_cluster_api() {
             printer.warning(CLUSTER_API_WARNING);
         }
-        let action = match steps.len() {
-            1 => "run step 1".to_owned(),
-            count => format!("run steps 1 to {count}"),
-        };
         // A comparison changes nothing, and what follows from it is confirmed separately.
         let only_reads = operations == [Operation::CompareFiles];
         self.progress.confirmed = operations;
         Ok(self.progress.yes
             || only_reads
-            || command::ask(printer, &action, "repair", unchanged).await?)
+            || command::ask(printer, "run this plan", "repair", unchanged).await?)
     }
 
-    async fn perform(
-        &self,
-        operation: &Operation,
-        flags: &[String],
-    ) -> Result<Performed, ShownError> {
+    /// The environment with the overrides that the operator has given.
+    fn answered_environment(&self) -> Environment {
         let mut own = self.environment.clone();
+        add_new(
+            &mut own.options.choices.overridden,
+            self.answers.overridden.iter().copied(),
+        );
+        own
+    }
+
+    async fn perform(&self, work: &Work, flags: &[String]) -> Result<Performed, ShownError> {
+        let mut own = self.answered_environment();
         own.options.choices.repair = Some(self.progress.clone());
-        let run = match operation {
-            Operation::Resume { run } => load_runs(&own.options.runs_dir)?
+        let run = match work {
+            Work::Planned(Operation::Resume { run }) => load_runs(&own.options.runs_dir)?
                 .into_iter()
                 .find(|it| it.run == *run),
             _ => None,
@@ -328,7 +453,14 @@ impl Repair {
             own.options.aside_dir.clone_from(&run.aside_dir);
         }
         let own = self.with_access(own, run.as_ref().map_or(flags, |run| &run.access_flags))?;
-        Box::pin(perform(operation, own, run.as_ref(), self.format)).await
+        Box::pin(perform(
+            work,
+            own,
+            run.as_ref(),
+            &self.answers.destroyed,
+            self.presenter,
+        ))
+        .await
     }
 
     /// A step can need other flags than the check, such as `--ssh` for a node.
@@ -350,184 +482,14 @@ impl Repair {
         Ok(own)
     }
 
-    /// Prints the verdict, the problems and the plan. With `-o json`, stdout is kept for the result.
-    fn print_state(&self, assessment: &Assessment) {
-        let printer = self.environment.printer;
-        let text = format!(
-            "{}{}",
-            self.verdict(assessment),
-            self.problems_and_plan(assessment)
-        );
-        match self.format {
-            Format::Text => printer.data(&text),
-            _ => printer.note(text.trim_end()),
-        }
-    }
-
-    fn verdict(&self, assessment: &Assessment) -> String {
-        verdict_line(
-            assessment,
-            TextWidth::new(self.environment.printer.stdout_columns()),
-        )
-    }
-
-    fn problems_and_plan(&self, assessment: &Assessment) -> String {
-        let printer = self.environment.printer;
-        let groups = grouped(
-            assessment
-                .findings
-                .iter()
-                .filter(|it| it.severity > Severity::Info),
-        );
-        let problems = String::from_iter(
-            groups
-                .iter()
-                .map(|it| format!("  {}: {}\n", it.subject(), it.merged().title)),
-        );
-        let options = ReportOptions {
-            columns: printer.stdout_columns(),
-            plain: printer.is_plain(),
-            ..ReportOptions::default()
-        };
-        format!("{problems}\n{}", render_plan(&assessment.plan, options))
-    }
-
-    /// Ends where no step can run: because none is left, or because the next one needs the operator.
-    fn stop(&self, assessment: &Assessment) -> Result<u8, ShownError> {
-        let is_done = assessment.verdict <= Verdict::Warning
-            && self.refusals.is_empty()
-            && assessment.observation.unfinished_runs.is_empty()
-            && assessment.observation.unfinished_recovery().is_none();
-        let printer = self.environment.printer;
-        if self.format == Format::Text {
-            if !assessment.plan.steps.is_empty() {
-                printer.data(&format!(
-                    "Remaining problems:\n{}",
-                    self.problems_and_plan(assessment)
-                ));
-            }
-            if !is_done {
-                let mut commands = Vec::from_iter(
-                    assessment
-                        .plan
-                        .start_after_first_step()
-                        .map(ToString::to_string),
-                );
-                commands.push(self.environment.options.command("repair"));
-                let repair = commands.join("\n  ");
-                printer.note(&format!(
-                    "The repair cannot go on without you. To continue afterwards:\n  {repair}"
-                ));
-            }
-            printer.data(&self.verdict(assessment));
-        }
-        self.end(
-            assessment,
-            if is_done {
-                Ending::Done
-            } else {
-                Ending::Stopped
-            },
-        )
-    }
-
     /// Ends after an operation has failed and said how to resume it.
-    async fn fail(&self, mut assessment: Assessment, code: u8) -> Result<u8, ShownError> {
-        let is_interrupted = code == exit::of_error(Kind::Interrupted);
-        let current = if is_interrupted {
-            None
-        } else {
-            cancel_on_interrupt(self.assess()).await.ok()
+    async fn fail(&mut self, mut assessment: Assessment, code: u8) -> Result<u8, ShownError> {
+        let current = match code == exit::of_error(Kind::Interrupted) {
+            true => None,
+            false => cancel_on_interrupt(self.assess()).await.ok(),
         };
         (assessment.verdict, assessment.plan) = (Verdict::Unknown, Plan::default());
         "the cluster was not checked after the last operation".clone_into(&mut assessment.summary);
-        let assessment = current.unwrap_or(assessment);
-        if self.format == Format::Text {
-            self.environment.printer.data(&self.verdict(&assessment));
-        }
-        self.end(&assessment, Ending::Failed(code))
+        self.report_failure(&current.unwrap_or(assessment), code)
     }
-
-    fn end(&self, assessment: &Assessment, ending: Ending) -> Result<u8, ShownError> {
-        let (outcome, code) = match ending {
-            Ending::Done if self.reports.is_empty() => ("unchanged", exit::DONE),
-            Ending::Done => ("repaired", exit::DONE),
-            Ending::Planned => ("planned", exit::PLANNED),
-            Ending::Stopped => ("stopped", exit::REFUSED),
-            Ending::Failed(code) => ("failed", code),
-        };
-        if self.format != Format::Text {
-            let result = json!({
-                "schema": "kubectl-etcd/repair-report/v1",
-                "outcome": outcome,
-                "verdict": assessment.verdict,
-                "summary": assessment.summary,
-                "operations": self.reports,
-                "refusals": self.refusals,
-                "plan": assessment.plan,
-            });
-            output::print_data(self.environment.printer, self.format, &result)?;
-        }
-        Ok(code)
-    }
-}
-
-/// Turns refusals into the next step. An operation reads more than a check does, and may name a better one.
-fn step_after(refusals: &[Refusal], refused: Command) -> (StepKind, Remedy) {
-    if let [refusal] = refusals
-        && matches!(
-            refusal.id,
-            RefusalId::MembersIntact | RefusalId::StartUnsafe | RefusalId::ChangeWouldBeRefused
-        )
-    {
-        let remedy = refusal.to_remedy();
-        if remedy.is_automatic() {
-            return (StepKind::Automatic, remedy);
-        }
-    }
-    let mut open = Vec::from_iter(refusals.iter().filter(|refusal| !refusal.overridden));
-    // The commands of a choice are refused until the other causes are gone.
-    open.sort_by_key(|refusal| !refusal.choices.is_empty());
-    let Some(refusal) = open.pop() else {
-        let text = "Run this command yourself.";
-        return (
-            StepKind::Decision,
-            Remedy::new(Need::Attention, [], text, [refused]),
-        );
-    };
-    let mut remedy = refusal.to_remedy();
-    remedy
-        .before
-        .splice(..0, open.into_iter().map(Refusal::to_remedy));
-    // `repair` takes no override, so the step shows the command that does.
-    if let Some(flag) = refusal
-        .override_flag
-        .as_ref()
-        .filter(|_| remedy.choices.is_empty())
-    {
-        let own = Choice::new("Do that.", remedy.commands.clone());
-        remedy = remedy.with_choices([
-            own,
-            Choice::new(
-                format!("Continue although {}.", refusal.id.title()),
-                [refused.overriding(flag)],
-            ),
-        ]);
-    } else if remedy.commands.is_empty() {
-        remedy.commands.push(refused);
-    }
-    (StepKind::Decision, remedy)
-}
-
-/// Also drops the later steps, which assumed that the first would run as planned.
-fn replace_first_step(plan: &mut Plan, kind: StepKind, remedy: Remedy) {
-    let first = plan.steps.drain(..).next();
-    plan.steps.extend(first.into_iter().flat_map(|step| {
-        Step {
-            kind,
-            remedy: remedy.clone(),
-            ..step
-        }
-        .split()
-    }));
 }

@@ -19,7 +19,6 @@ use cluster::top::read_cluster;
 use top::{Cause, Report};
 
 use super::assess::{remove_helpers, runtime};
-use super::db::TextOrJson;
 use crate::exit;
 
 const EXAMPLES: &str = "\
@@ -38,6 +37,18 @@ Exit codes:
 const PAUSE_FACTOR: u32 = 4;
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+enum Format {
+    /// Human-readable text
+    #[default]
+    #[value(alias = "table")]
+    Text,
+    /// JSON
+    Json,
+    /// YAML
+    Yaml,
+}
+
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct TopArgs {
@@ -53,7 +64,7 @@ pub struct TopArgs {
         value_name = "FORMAT",
         help_heading = "Output"
     )]
-    output: TextOrJson,
+    output: Format,
     /// Repeat after a pause of SECONDS, or longer if the database is large
     #[arg(long, value_name = "SECONDS", num_args = 0..=1, require_equals = true, default_missing_value = "5",
         value_parser = clap::value_parser!(u64).range(1..), help_heading = "Output")]
@@ -153,8 +164,12 @@ fn print(mut report: Report, flags: &[String], args: &TopArgs, printer: Printer)
     if report.conclusion.kind != Cause::Damaged {
         report.add_flags(flags);
     }
-    if args.output == TextOrJson::Json {
+    if args.output == Format::Json {
         printer.data(&report.to_json());
+    } else if args.output == Format::Yaml {
+        let separator = if args.watch.is_some() { "---\n" } else { "" };
+        let value = serde_json::from_str(&report.to_json()).unwrap_or_default();
+        printer.data(&format!("{separator}{}", health_report::yaml(&value)));
     } else {
         let text = top::render(&report, printer.stdout_columns(), printer.is_plain());
         let clear_or_separator = match args.watch {

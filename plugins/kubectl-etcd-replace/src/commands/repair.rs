@@ -6,7 +6,9 @@ use cli::output::Printer;
 use engine::RepairProgress;
 
 use crate::args::{ModeArgs, RunArgs};
+use crate::overrides;
 use crate::repair::Repair;
+use crate::repair::answers::{Answers, OVERRIDES};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -17,14 +19,18 @@ Examples:
   kubectl etcd-replace repair --yes -o json --ssh ubuntu@10.0.0.1
 
 --yes does not accept a detected loss of writes, declare a machine gone, choose
-whose data to keep or raise a quota. If nothing suggests a restore, a forced start or an older copy, it does replace a member whose data
-could not be compared, and says so. That data stays on the node until `cleanup`.";
+whose data to keep or raise a quota. The repair stops instead, and prints a
+command for each answer. If nothing suggests a restore, a forced start or an
+older copy, it does replace a member whose data could not be compared, and says
+so. That data stays on the node until `cleanup`.";
 
 #[derive(Args)]
-#[command(after_help = EXAMPLES)]
+#[command(after_help = EXAMPLES, args = overrides::flags(OVERRIDES))]
 pub struct RepairArgs {
     #[command(flatten)]
     pub mode: ModeArgs,
+    #[command(flatten)]
+    pub answers: Answers,
     #[command(flatten)]
     pub run: RunArgs,
 }
@@ -34,10 +40,15 @@ pub async fn run(args: &RepairArgs, printer: Printer) -> Result<u8, ShownError> 
         yes: args.mode.yes,
         ..RepairProgress::default()
     };
+    let answers = Answers {
+        overridden: args.run.overrides.0.clone(),
+        ..args.answers.clone()
+    };
     let mut repair = Repair::new(
         args.run.options()?,
         &args.run.access,
         progress,
+        answers,
         args.mode.output,
         printer,
     )?;

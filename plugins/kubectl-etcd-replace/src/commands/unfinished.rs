@@ -14,6 +14,7 @@ use operations::{Continuation, Decisions, Unfinished};
 use crate::args::{environment, parse_access_flags};
 use crate::exit;
 use crate::repair::Repair;
+use crate::repair::answers::Answers;
 
 /// Continues a run with its original flags, unless others are given. `name` is a member's name or a run id.
 pub async fn continue_run(
@@ -52,7 +53,14 @@ pub async fn continue_run(
     if let (Ok(exit::DONE), Continuation::Resume, Some(progress)) =
         (&result, continuation, options.choices.repair.clone())
     {
-        let mut repair = Repair::new(options, &access, progress, Format::Text, printer)?;
+        let mut repair = Repair::new(
+            options,
+            &access,
+            progress,
+            Answers::default(),
+            Format::Text,
+            printer,
+        )?;
         return Box::pin(repair.run()).await;
     }
     let Some(advice) = run.and_then(|run| abandon_advice(&run.run, &options)) else {

@@ -43,6 +43,17 @@ pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, Sh
     }
     let runs_at_once = mode.yes && !mode.dry_run && !plan.is_refused() && !plan.steps.is_empty();
     match mode.output {
+        // Steps that will not run would only hide the reason. A table shows what was found on each member.
+        Format::Text if plan.is_refused() && !mode.dry_run => {
+            let summary = &plan.summary;
+            if !summary.table.rows.is_empty() || !summary.differences.is_empty() {
+                plan.steps.clear();
+                output::print_plan(printer, &plan);
+            }
+            if !context.has_begun() {
+                printer.note("Nothing was changed.");
+            }
+        }
         Format::Text => {
             // Without the manual commands, the plan and the prompt fit on one screen.
             if !mode.dry_run {

@@ -29,7 +29,7 @@ use member_manager::view::LockHolder;
 use self::lease::Lease;
 use self::peers::Peers;
 use crate::journal::{Event, Journal, Run, load_runs};
-use crate::progress::Progress;
+use crate::progress::{Detail, Progress};
 use crate::{Backend, Cluster, Failure, Kind, Options, stamp};
 
 /// The flags, printer and backend with which a command opens an operation.
@@ -165,11 +165,16 @@ impl Context {
                 token: format!("{:016x}", RandomState::new().build_hasher().finish()),
             },
             cluster: Rc::new(cluster),
+            progress: Rc::new(Progress::new(
+                match options.choices.repair.is_some() && !base::log::is_enabled() {
+                    true => Detail::Phases,
+                    false => Detail::EachStep,
+                },
+            )),
             options,
             printer,
             stop: StopFlag::default(),
             node: None,
-            progress: Rc::default(),
             peers: Peers::default(),
             lease: Rc::default(),
             is_locked: false,

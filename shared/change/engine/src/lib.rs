@@ -23,6 +23,7 @@ mod options;
 pub mod output;
 mod plan;
 mod poll;
+pub mod presenter;
 mod progress;
 mod report;
 pub mod run;

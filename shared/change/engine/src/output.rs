@@ -116,18 +116,7 @@ pub fn print_report(
             facts.push(("snapshot", snapshot.display().to_string()));
         }
         facts.push(("journal", report.journal.display().to_string()));
-        let verb = match report.outcome {
-            // This outcome displays as "overtaken", which cannot be the verb of the sentence below.
-            Outcome::Obsolete => "closed".to_owned(),
-            outcome => outcome.to_string(),
-        };
-        let mut lines = vec![format!(
-            "{} {} in {:.1} s: {}",
-            Style::Good.paint(verb),
-            report.subject,
-            elapsed.as_secs_f64(),
-            report.result
-        )];
+        let mut lines = vec![result_line(report, elapsed)];
         for (label, value) in facts {
             lines.push(format!("  {label}: {value}"));
         }
@@ -142,7 +131,20 @@ pub fn print_report(
     Ok(())
 }
 
-fn fact_lines(printer: Printer, facts: &[(&str, String)]) -> Vec<String> {
+pub(crate) fn result_line(report: &Report, elapsed: Duration) -> String {
+    let verb = match report.outcome {
+        // This outcome displays as "overtaken", which cannot be the verb of the sentence below.
+        Outcome::Obsolete => "closed".to_owned(),
+        outcome => outcome.to_string(),
+    };
+    let (verb, seconds) = (Style::Good.paint(verb), elapsed.as_secs_f64());
+    format!(
+        "{verb} {} in {seconds:.1} s: {}",
+        report.subject, report.result
+    )
+}
+
+pub(crate) fn fact_lines(printer: Printer, facts: &[(&str, String)]) -> Vec<String> {
     let line = |(label, value): &(&str, String)| match printer.is_plain() {
         true => format!("{label}: {value}"),
         // Wrapped lines align with the value, which follows two spaces, the label and ": ".

@@ -9,17 +9,24 @@ use std::time::{Duration, Instant};
 use cli::output::Printer;
 use indicatif::{ProgressBar, WeakProgressBar};
 
-use crate::StepId;
+use crate::{Kind, StepId};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// A step that takes longer than this says what it is waiting for.
 const FIRST_MESSAGE_DELAY: Duration = Duration::from_secs(2);
 /// A message that changes all the time, such as a byte count, is printed at this interval.
 const CHANGED_INTERVAL: Duration = Duration::from_secs(10);
 const UNCHANGED_INTERVAL: Duration = Duration::from_secs(60);
 
-#[derive(Default)]
+/// Which steps report that they are done.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Detail {
+    EachStep,
+    /// Only the phases of an operation that changes several members. The result line covers the rest.
+    Phases,
+}
+
 pub(crate) struct Progress {
+    detail: Detail,
     /// The stack of running steps, the innermost last. A step can run a nested operation.
     steps: RefCell<Vec<RunningStep>>,
     bars: RefCell<Vec<WeakProgressBar>>,
@@ -29,6 +36,8 @@ struct RunningStep {
     id: StepId,
     member: Option<String>,
     began: Instant,
+    /// How long the step may take before it says what it is waiting for.
+    patience: Duration,
     /// The time and text of the last waiting message.
     printed: Option<(Instant, String)>,
 }
@@ -44,7 +53,7 @@ impl RunningStep {
     /// The line to print at `now`, if one is due.
     fn waiting_line(&mut self, message: String, now: Instant) -> Option<String> {
         let (since, interval) = match &self.printed {
-            None => (self.began, FIRST_MESSAGE_DELAY),
+            None => (self.began, self.patience),
             Some((printed_at, printed)) if *printed == message => (*printed_at, UNCHANGED_INTERVAL),
             Some((printed_at, _)) => (*printed_at, CHANGED_INTERVAL),
         };
@@ -70,6 +79,14 @@ fn describe(bar: &ProgressBar) -> String {
 }
 
 impl Progress {
+    pub fn new(detail: Detail) -> Self {
+        Self {
+            detail,
+            steps: RefCell::default(),
+            bars: RefCell::default(),
+        }
+    }
+
     pub fn begin(&self, id: StepId, member: Option<String>) {
         let mut steps = self.steps.borrow_mut();
         // A nested step inherits the member of the step that contains it.
@@ -78,15 +95,38 @@ impl Progress {
             id,
             member,
             began: Instant::now(),
+            patience: match self.detail {
+                Detail::EachStep => FIRST_MESSAGE_DELAY,
+                Detail::Phases => CHANGED_INTERVAL,
+            },
             printed: None,
         });
     }
 
     /// Ends the innermost step, and returns the line that reports its success.
-    pub fn end(&self) -> Option<String> {
-        let step = self.steps.borrow_mut().pop()?;
+    pub fn end(&self, kind: Kind) -> Option<String> {
+        let mut steps = self.steps.borrow_mut();
+        let step = steps.pop()?;
         let seconds = step.began.elapsed().as_secs_f64();
-        Some(step.line(&format!("done in {seconds:.1} s")))
+        if self.detail == Detail::EachStep {
+            return Some(step.line(&format!("done in {seconds:.1} s")));
+        }
+        let phase = match step.id {
+            _ if !steps.is_empty() => return None,
+            StepId::Stop if kind.stops_cluster() => "stopped",
+            StepId::Restore => "restored",
+            StepId::Start => "started",
+            StepId::Join => "rejoined",
+            StepId::Defragment => "defragmented",
+            _ => return None,
+        };
+        let object = match (&step.member, step.id) {
+            (Some(member), _) => member,
+            (None, StepId::Stop) => "all members",
+            (None, StepId::Restore) => "the data",
+            (None, _) => "the new cluster",
+        };
+        Some(format!("  {phase} {object} in {seconds:.1} s"))
     }
 
     /// Makes `bar` the current bar until the caller drops it.
@@ -140,6 +180,7 @@ mod tests {
             id: StepId::Stop,
             member: Some("n2".to_owned()),
             began,
+            patience: FIRST_MESSAGE_DELAY,
             printed: None,
         };
         let mut line_at = |seconds, message: &str| {

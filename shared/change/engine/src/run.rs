@@ -126,7 +126,7 @@ async fn run_step<O: Operation>(operation: &mut O, step: &dyn Step<O>) -> Result
         Err(_) => "failed",
     });
     let context = operation.context();
-    let done_line = context.progress.end();
+    let done_line = context.progress.end(context.run().operation);
     result?;
     context.write_event(Event::Done { step: id, member })?;
     done_line.inspect(|line| context.note(line));

@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Prepares the choice between several sets of data for `repair`, and carries out the one that the operator picks.
+//! Prepares the choice between several sets of data for `repair`.
 
 use base::error::ShownError;
-use engine::command::{self, Mode};
-use engine::interrupt::cancel_on_interrupt;
 use engine::{Environment, Operation as _};
-use planner::{Command, KeptData, Operation, Refusal, RefusalId};
+use planner::{Command, Operation, Refusal, RefusalId};
 
 use crate::member::refusals::data_choices;
 use crate::recover::{Choices, Recovery};
@@ -45,7 +43,11 @@ pub async fn prepare(
     let (mut refusals, state) = (replacement.summary().refusals, &replacement.state);
 
     // Even data that is contained may be a backup to which the operator wants to return.
-    if let Some(containment) = state.old_data.containment().filter(|_| refusals.is_empty()) {
+    if let Some(containment) = state
+        .old_data
+        .containment()
+        .filter(|it| !it.needs_consent())
+    {
         let sentence = containment.describe(&state.target.name, "the running cluster");
         let remedy = format!("Choose which data to keep. The comparison shows that {sentence}.");
         refusals.push(
@@ -57,44 +59,4 @@ pub async fn prepare(
         );
     }
     Ok(refusals)
-}
-
-/// Shows the plan, asks for confirmation and runs it. Returns the exit code.
-pub async fn keep(data: KeptData, mut environment: Environment) -> Result<u8, ShownError> {
-    match data {
-        KeptData::Cluster { replaced } => {
-            environment
-                .options
-                .choices
-                .overridden
-                .push(RefusalId::MoreDataThanHere);
-            match cancel_on_interrupt(Box::pin(Repair::open(environment, &replaced))).await? {
-                Repair::Replace(mut replacement) => {
-                    command::start(&mut *replacement, Mode::default()).await
-                }
-                Repair::Promote(mut promotion) => {
-                    command::start(&mut *promotion, Mode::default()).await
-                }
-            }
-        }
-        KeptData::Member {
-            source,
-            salvage,
-            overwrite,
-            accept_data_loss,
-        } => {
-            let choices = Choices {
-                source: Some(source),
-                salvage,
-                overwrite,
-                accept_data_loss,
-                ..Choices::default()
-            };
-            command::start(
-                &mut cancel_on_interrupt(Box::pin(Recovery::open(environment, choices))).await?,
-                Mode::default(),
-            )
-            .await
-        }
-    }
 }

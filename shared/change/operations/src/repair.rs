@@ -6,9 +6,9 @@ use base::error::ShownError;
 use engine::command::{self, Halted};
 use engine::interrupt::cancel_on_interrupt;
 use engine::journal::Run;
-use engine::output::{self, Format};
+use engine::presenter::{Consent, Presenter};
 use engine::{Environment, Plan, Report};
-use planner::{Command, Need, Operation, Refusal, Remedy};
+use planner::{Command, KeptData, Need, Operation, Refusal, RefusalId, Remedy};
 
 use crate::defrag::Defrag;
 use crate::recover::{Choices, Recovery};
@@ -18,6 +18,15 @@ use crate::replace::Repair;
 use crate::restart::Restart;
 use crate::stop::Stop;
 use crate::{Continuation, Decisions, Unfinished};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Work {
+    Planned(Operation),
+    /// The remaining variants carry out an answer of the operator.
+    Keep(KeptData),
+    Rejoin(String),
+    RemoveDestroyed(String),
+}
 
 pub enum Performed {
     Done(Box<Report>),
@@ -30,123 +39,194 @@ pub enum Performed {
     Declined,
 }
 
-/// `run` is the journal of the run that a `Resume` names.
+/// `run` is the journal of the run that a `Resume` names. The operator has declared the `destroyed` machines gone.
 pub async fn perform(
-    operation: &Operation,
+    work: &Work,
     mut environment: Environment,
     run: Option<&Run>,
-    format: Format,
+    destroyed: &[String],
+    presenter: Presenter,
 ) -> Result<Performed, ShownError> {
-    match operation {
-        Operation::Resume { run: name } => {
+    let consent = match work {
+        Work::Planned(_) => Consent::Given,
+        _ => Consent::Needed,
+    };
+    let driver = Reviewed { presenter, consent };
+    let recovery = Choices {
+        destroyed: destroyed.to_vec(),
+        ..Choices::default()
+    };
+    match work {
+        Work::Planned(Operation::Resume { run: name }) => {
             let name = run.map_or(name.as_str(), Run::resume_name);
             let unfinished = Unfinished {
                 name,
                 run,
                 decisions: Decisions::default(),
             };
-            Box::pin(unfinished.reopen(environment, Continuation::Resume, Confirmed)).await
+            Box::pin(unfinished.reopen(environment, Continuation::Resume, driver)).await
         }
-        Operation::Restart { members } => {
-            Confirmed
+        Work::Planned(Operation::Restart { members }) => {
+            driver
                 .drive(Box::pin(Restart::open(environment, members)))
                 .await
         }
-        Operation::Stop { member } => {
-            Confirmed
+        Work::Planned(Operation::Stop { member }) => {
+            driver
                 .drive(Box::pin(Stop::open(environment, member)))
                 .await
         }
-        Operation::Replace {
+        Work::Planned(Operation::Replace {
             member,
             also_remove,
-        } => {
+        }) => {
             environment
                 .options
                 .choices
                 .also_remove
                 .clone_from(also_remove);
-            match cancel_on_interrupt(Box::pin(Repair::open(environment, member))).await? {
-                Repair::Replace(mut replacement) => Ok(execute(&mut *replacement).await),
-                Repair::Promote(mut promotion) => Ok(execute(&mut *promotion).await),
-            }
+            driver.replace(environment, member).await
         }
-        Operation::Remove { member } => {
-            let request = Request {
-                name: member,
-                destroyed: &[],
-                is_prompted: false,
-            };
-            Confirmed
-                .drive(Box::pin(Removal::open(environment, request)))
+        Work::Rejoin(member) => driver.replace(environment, member).await,
+        Work::Keep(KeptData::Cluster {
+            replaced,
+            accept_data_loss,
+        }) => {
+            if *accept_data_loss {
+                environment
+                    .options
+                    .choices
+                    .overridden
+                    .push(RefusalId::MoreDataThanHere);
+            }
+            driver.replace(environment, replaced).await
+        }
+        Work::Planned(Operation::Remove { member }) => {
+            driver.remove(environment, member, &[]).await
+        }
+        Work::RemoveDestroyed(member) => {
+            driver
+                .remove(environment, member, std::slice::from_ref(member))
                 .await
         }
-        Operation::Defrag => {
-            Confirmed
+        Work::Planned(Operation::Defrag) => {
+            driver
                 .drive(Box::pin(Defrag::open(environment, None, None)))
                 .await
         }
-        Operation::CompareFiles => Box::pin(recover(environment, format)).await,
+        Work::Planned(Operation::CompareFiles) => {
+            Box::pin(recover(environment, recovery, presenter)).await
+        }
+        Work::Keep(KeptData::Member {
+            source,
+            salvage,
+            overwrite,
+            accept_data_loss,
+        }) => {
+            let choices = Choices {
+                source: Some(source.clone()),
+                salvage: *salvage,
+                overwrite: *overwrite,
+                accept_data_loss: *accept_data_loss,
+                ..recovery
+            };
+            driver
+                .drive(Box::pin(Recovery::open(environment, choices)))
+                .await
+        }
     }
 }
 
 /// Recovers the cluster only if that is proved to lose no write and no member.
-async fn recover(environment: Environment, format: Format) -> Result<Performed, ShownError> {
-    let (options, printer) = (environment.options.clone(), environment.printer);
-    let mut recovery = cancel_on_interrupt(Recovery::open(environment, Choices::default())).await?;
-    let mut plan = Plan::for_operation(&recovery);
-    if format == Format::Text && (!plan.is_refused() || !plan.summary.differences.is_empty()) {
-        plan.steps.iter_mut().for_each(|step| step.commands.clear());
-        output::print_plan(printer, &plan);
-    }
-    if plan.is_refused() {
-        return Ok(Performed::Refused(plan.summary.refusals));
-    }
-    if let Some(reason) = recovery.reason_to_ask() {
+async fn recover(
+    environment: Environment,
+    choices: Choices,
+    presenter: Presenter,
+) -> Result<Performed, ShownError> {
+    let mut recovery = cancel_on_interrupt(Recovery::open(environment, choices)).await?;
+    if let Some(reason) = recovery.reason_to_ask()
+        && !Plan::for_operation(&recovery).is_refused()
+    {
         let text = format!("{reason} This command shows the plan, and asks for confirmation.");
+        let command = Command::from(recovery.rerun_command("recover", |_| ()));
         return Ok(Performed::NeedsDecision(Remedy::new(
             Need::Quorum,
             [],
             text,
-            [Command::consent("recover", &options.access_flags)],
+            [command],
         )));
     }
     // The confirmed plan had only the comparison.
-    let (title, answer) = (&plan.summary.title, &plan.summary.confirmation);
-    let yes = options.choices.repair.is_some_and(|it| it.yes);
-    match yes || command::ask(printer, title, answer, "the cluster was not recovered").await? {
-        true => Ok(execute(&mut recovery).await),
-        false => Ok(Performed::Declined),
+    Reviewed {
+        presenter,
+        consent: Consent::Needed,
     }
+    .execute(&mut recovery)
+    .await
 }
 
-struct Confirmed;
+#[derive(Clone, Copy)]
+struct Reviewed {
+    presenter: Presenter,
+    consent: Consent,
+}
 
-impl Driver for Confirmed {
+impl Driver for Reviewed {
     type Output = Performed;
 
     async fn drive<O: engine::Operation>(
         self,
         open: impl Future<Output = Result<O, ShownError>>,
     ) -> Result<Performed, ShownError> {
-        Ok(execute(&mut cancel_on_interrupt(open).await?).await)
+        self.execute(&mut cancel_on_interrupt(open).await?).await
     }
 }
 
-async fn execute(operation: &mut impl engine::Operation) -> Performed {
-    let plan = Plan::for_operation(operation);
-    if plan.is_refused() {
-        return Performed::Refused(plan.summary.refusals);
+impl Reviewed {
+    async fn replace(
+        self,
+        environment: Environment,
+        member: &str,
+    ) -> Result<Performed, ShownError> {
+        match cancel_on_interrupt(Box::pin(Repair::open(environment, member))).await? {
+            Repair::Replace(mut replacement) => self.execute(&mut *replacement).await,
+            Repair::Promote(mut promotion) => self.execute(&mut *promotion).await,
+        }
     }
-    if plan.steps.is_empty() {
-        return Performed::NothingToDo;
+
+    async fn remove(
+        self,
+        environment: Environment,
+        name: &str,
+        destroyed: &[String],
+    ) -> Result<Performed, ShownError> {
+        let request = Request {
+            name,
+            destroyed,
+            is_prompted: false,
+        };
+        self.drive(Box::pin(Removal::open(environment, request)))
+            .await
     }
-    plan.summary
-        .notes
-        .iter()
-        .for_each(|note| operation.context().note(note));
-    match command::perform(operation).await {
-        Ok(report) => Performed::Done(Box::new(report)),
-        Err(halted) => Performed::Halted(halted),
+
+    async fn execute(
+        self,
+        operation: &mut impl engine::Operation,
+    ) -> Result<Performed, ShownError> {
+        let plan = Plan::for_operation(operation);
+        if plan.is_refused() {
+            self.presenter.show_losses(&plan);
+            return Ok(Performed::Refused(plan.summary.refusals));
+        }
+        if plan.steps.is_empty() {
+            return Ok(Performed::NothingToDo);
+        }
+        if !self.presenter.review(&plan, self.consent).await? {
+            return Ok(Performed::Declined);
+        }
+        Ok(match Box::pin(command::perform(operation)).await {
+            Ok(report) => Performed::Done(Box::new(report)),
+            Err(halted) => Performed::Halted(halted),
+        })
     }
 }

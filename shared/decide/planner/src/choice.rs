@@ -20,6 +20,9 @@ pub struct Choice {
     /// The commands to run, in order.
     #[serde(default)]
     pub commands: Vec<Command>,
+    /// The `repair` command that makes this choice in place of `commands`, and goes on with the rest of the plan.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub answer: Option<Command>,
 }
 
 impl Choice {
@@ -29,6 +32,7 @@ impl Choice {
             loses: None,
             details: Vec::new(),
             commands: commands.into_iter().collect(),
+            answer: None,
         }
     }
 
@@ -43,6 +47,14 @@ impl Choice {
         match &self.loses {
             Some(what) => format!("{} This loses {what}.", self.label),
             None => self.label.clone(),
+        }
+    }
+
+    /// The commands that a person is shown.
+    pub fn shown_commands(&self) -> &[Command] {
+        match &self.answer {
+            Some(answer) => std::slice::from_ref(answer),
+            None => &self.commands,
         }
     }
 

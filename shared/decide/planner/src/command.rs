@@ -5,6 +5,7 @@
 use std::borrow::Borrow;
 
 use base::plugin::Plugin;
+use base::shell::quote;
 use serde::{Deserialize, Serialize};
 
 use crate::Operation;
@@ -22,6 +23,11 @@ pub enum Action {
     },
     /// Runs an operation with a flag that only the operator may give.
     Consent,
+    /// Removes a member whose machine the operator declares gone.
+    RemoveDestroyed {
+        member: String,
+        access_flags: Vec<String>,
+    },
     /// Keeps one of several sets of data. `repair` runs it if the operator picks it.
     Keep {
         data: KeptData,
@@ -41,7 +47,11 @@ pub struct Command {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeptData {
     /// Keeps the running cluster, and replaces this member.
-    Cluster { replaced: String },
+    Cluster {
+        replaced: String,
+        /// Whether the comparison found, or could not rule out, writes that only this member has.
+        accept_data_loss: bool,
+    },
     /// Recovers the cluster from this member.
     Member {
         source: String,
@@ -69,6 +79,17 @@ impl Command {
         Self {
             action: Action::Consent,
             line: Plugin::Replace.line_with(arguments, access_flags),
+        }
+    }
+
+    pub fn remove_destroyed(member: String, access_flags: &[String]) -> Self {
+        let arguments = format!("remove {0} --destroyed {0}", quote(&member));
+        Self {
+            line: Plugin::Replace.line_with(&arguments, access_flags),
+            action: Action::RemoveDestroyed {
+                member,
+                access_flags: access_flags.to_vec(),
+            },
         }
     }
 
@@ -114,6 +135,13 @@ impl Command {
             Action::Run { operation, .. } => Some(operation),
             _ => None,
         }
+    }
+
+    pub fn needs_consent(&self) -> bool {
+        matches!(
+            self.action,
+            Action::Consent | Action::RemoveDestroyed { .. }
+        )
     }
 
     pub fn is_read_only(&self) -> bool {

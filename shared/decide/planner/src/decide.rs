@@ -5,8 +5,8 @@
 use crate::guard::{Guard, keep_stopped};
 use crate::order::{Entry, Phase, Shown, assemble};
 use crate::{
-    Action, Activity, Advice, Doubt, Effect, Hazard, MemberIndex, Need, Proposal, Quorum, Remedy,
-    Situation, StepKind, Urgency,
+    Action, Activity, Advice, Command, Doubt, Effect, Hazard, MemberIndex, Need, Proposal, Quorum,
+    Remedy, Situation, StepKind, Urgency,
 };
 
 /// Plans the repair of a cluster. `proposals` must be sorted with the most important first.
@@ -14,6 +14,9 @@ pub fn plan(situation: &Situation, proposals: &[Proposal]) -> Advice {
     let mut planner = Planner {
         situation,
         may_start: situation.has_quorum() || starts_restore_quorum(situation, proposals),
+        has_alarm: proposals
+            .iter()
+            .any(|it| it.remedy.need == Need::Maintenance && it.urgency == Urgency::Critical),
         entries: Vec::new(),
     };
     for run in &situation.open_runs {
@@ -94,6 +97,8 @@ struct Planner<'p> {
     situation: &'p Situation,
     /// Whether the cluster has a quorum, or gets one from the starts in the plan.
     may_start: bool,
+    /// Whether etcd rejects writes until it is defragmented.
+    has_alarm: bool,
     entries: Vec<Entry<'p>>,
 }
 
@@ -124,6 +129,11 @@ impl<'p> Planner<'p> {
             (Need::Quota, _) => self.run(proposal, Phase::Prepare, remedy),
             (Need::Procedure, _) => self.procedure(proposal),
             (Need::NewData, _) if is_critical => self.replace(proposal, Phase::ChooseData, remedy),
+            (Need::NewData, Some(member))
+                if self.has_alarm && !situation[member].is_voter && remedy.is_free_choice() =>
+            {
+                self.replace(proposal, Phase::Rejoin, remedy)
+            }
             (Need::NewData, _) => self.replace(proposal, Phase::Replace, remedy),
             (Need::Join, _) => self.finish_join(proposal),
             (Need::Maintenance, _) => self.run_when_possible(proposal, Phase::Maintenance, remedy),
@@ -160,10 +170,7 @@ impl<'p> Planner<'p> {
 
     /// Adds a step for the operator.
     fn push(&mut self, proposal: &'p Proposal, phase: Phase, remedy: Remedy) -> &mut Entry<'p> {
-        let needs_consent = remedy
-            .commands
-            .iter()
-            .any(|it| *it.action() == Action::Consent);
+        let needs_consent = remedy.commands.iter().any(Command::needs_consent);
         let kind = match needs_consent || !remedy.choices.is_empty() {
             true => StepKind::Decision,
             false => StepKind::Manual,

@@ -37,6 +37,19 @@ pub enum Operation {
 }
 
 impl Operation {
+    /// What `repair` says when it begins the operation.
+    pub fn announcement(&self) -> String {
+        match self {
+            Self::Resume { run } => format!("Resuming run {run}"),
+            Self::Restart { members } => format!("Starting {}", members.join(", ")),
+            Self::Stop { member } => format!("Stopping {member}"),
+            Self::Replace { member, .. } => format!("Replacing {member}"),
+            Self::Remove { member } => format!("Removing {member}"),
+            Self::Defrag => "Defragmenting the members".to_owned(),
+            Self::CompareFiles => "Comparing the members' files".to_owned(),
+        }
+    }
+
     /// The arguments of `kubectl etcd-replace`, quoted for a shell.
     pub fn arguments(&self) -> String {
         match self {

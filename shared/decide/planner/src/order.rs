@@ -31,7 +31,7 @@ pub(crate) enum Phase {
     Deferred,
     /// A defragmentation needs every voter.
     Maintenance,
-    /// An RKE2 or k3s server cannot join during a NOSPACE alarm.
+    /// An RKE2 or k3s server cannot join during a NOSPACE alarm, and an optional join must not prolong one.
     Rejoin,
     Rest,
 }
@@ -135,7 +135,9 @@ fn to_step(situation: &Situation, entry: &Entry<'_>) -> Step {
         kind: entry.kind,
         findings: Vec::from_iter(entry.proposal.map(|it| it.finding_id.clone())),
         members: Vec::from_iter(entry.member.map(|it| situation[it].name.clone())),
+        conditions: Vec::new(),
         remedy: entry.remedy.clone(),
+        notes: Vec::new(),
         stops: Vec::new(),
         starts: Vec::new(),
         reconnects: Vec::new(),

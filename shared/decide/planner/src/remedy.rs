@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Choice, Command, MemberIndex, Need};
+use crate::{Choice, Command, MemberIndex, Need};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remedy {
@@ -20,7 +20,7 @@ pub struct Remedy {
     /// A limit of the commands: they are untested, or need a program, a login or a consent.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub caveat: Option<String>,
-    /// The actions around this one. Each becomes a step of its own.
+    /// The actions around this one. In a plan, those without a command are its conditions and notes.
     #[serde(skip)]
     pub before: Vec<Self>,
     #[serde(skip)]
@@ -129,7 +129,12 @@ impl Remedy {
     /// Whether it runs one of our operations, with or without the operator's consent.
     pub fn has_operation(&self) -> bool {
         self.all_commands()
-            .any(|command| matches!(command.action(), Action::Run { .. } | Action::Consent))
+            .any(|command| command.operation().is_some() || command.needs_consent())
+    }
+
+    /// Whether it has choices, of which none is expected to lose data.
+    pub fn is_free_choice(&self) -> bool {
+        !self.choices.is_empty() && self.choices.iter().all(|it| it.loses.is_none())
     }
 
     /// Appends commands to run, whichever choice is made.

@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Command, Operation, Remedy};
+use crate::{Action, Command, Operation, Remedy};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
@@ -18,8 +18,14 @@ pub struct Step {
     pub findings: Vec<String>,
     /// The members that the step is about. It is empty for a step about the cluster.
     pub members: Vec<String>,
+    /// What the operator must read or confirm before the step.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub conditions: Vec<String>,
     #[serde(flatten)]
     pub remedy: Remedy,
+    /// What the operator must read or do after the step's commands.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub notes: Vec<String>,
     pub stops: Vec<String>,
     /// The members that the step starts, or that can start by themselves afterwards.
     pub starts: Vec<String>,
@@ -37,29 +43,69 @@ pub enum StepKind {
 }
 
 impl Step {
-    /// Makes a step of each action of the remedy.
+    /// Makes a step of each action that has a command or a choice. The others become conditions and notes.
     pub fn split(mut self) -> Vec<Self> {
-        let (before, after) = (
-            std::mem::take(&mut self.remedy.before),
-            std::mem::take(&mut self.remedy.after),
-        );
-        let to_steps = |remedies: Vec<Remedy>, kind| {
-            let actions = remedies.into_iter().flat_map(Remedy::into_actions);
-            Vec::from_iter(actions.map(|remedy| Self {
-                kind,
-                findings: self.findings.clone(),
-                members: self.members.clone(),
-                remedy,
-                stops: Vec::new(),
-                starts: Vec::new(),
-                reconnects: Vec::new(),
-            }))
-        };
-        let (before, after) = (
-            to_steps(before, self.kind),
-            to_steps(after, StepKind::Manual),
-        );
-        [before, vec![self], after].concat()
+        let before = std::mem::take(&mut self.remedy.before);
+        let after = std::mem::take(&mut self.remedy.after);
+        let is_only_text = |it: &Remedy| it.commands.is_empty() && it.choices.is_empty();
+        let (mut steps, mut conditions) = (Vec::new(), Vec::new());
+        for action in before.into_iter().flat_map(Remedy::into_actions) {
+            if is_only_text(&action) {
+                conditions.push(action.text);
+                conditions.extend(action.caveat);
+            } else {
+                let conditions = std::mem::take(&mut conditions);
+                steps.push(Self {
+                    conditions,
+                    ..self.beside(self.kind, action)
+                });
+            }
+        }
+        let mut last = Self { conditions, ..self };
+        for action in after.into_iter().flat_map(Remedy::into_actions) {
+            if is_only_text(&action) {
+                last.notes.push(action.text);
+                last.notes.extend(action.caveat);
+            } else {
+                let next = last.beside(StepKind::Manual, action);
+                steps.push(std::mem::replace(&mut last, next));
+            }
+        }
+        steps.push(last);
+        steps
+    }
+
+    /// Another step for the same findings and members.
+    fn beside(&self, kind: StepKind, remedy: Remedy) -> Self {
+        Self {
+            kind,
+            findings: self.findings.clone(),
+            members: self.members.clone(),
+            conditions: Vec::new(),
+            remedy,
+            notes: Vec::new(),
+            stops: Vec::new(),
+            starts: Vec::new(),
+            reconnects: Vec::new(),
+        }
+    }
+
+    /// The conditions, the action and the notes, in the order in which they are read.
+    pub fn texts(&self) -> impl Iterator<Item = &String> {
+        let action = std::iter::once(&self.remedy.text);
+        self.conditions.iter().chain(action).chain(&self.notes)
+    }
+
+    /// The operation with which the step begins to change the cluster, and the access flags that it needs.
+    pub fn operation(&self) -> Option<(&Operation, &[String])> {
+        let mut commands = self.remedy.commands.iter();
+        match commands.find(|it| !it.is_read_only())?.action() {
+            Action::Run {
+                operation,
+                access_flags,
+            } => Some((operation, access_flags)),
+            _ => None,
+        }
     }
 }
 

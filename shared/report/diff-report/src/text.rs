@@ -9,7 +9,8 @@ use crate::groups::Groups;
 use crate::{Difference, Side};
 
 const GROUPS_IN_REPORT: usize = 40;
-const GROUPS_IN_CHOICE: usize = 6;
+const GROUPS_IN_PLAN: usize = 6;
+const GROUPS_IN_CHOICE: usize = 3;
 
 impl Side {
     fn line(&self) -> String {
@@ -32,7 +33,13 @@ impl Difference {
             format!("B is {}", self.b.line()),
             String::new(),
         ];
-        lines.extend(self.sections(["Only in A", "Different", "Only in B"], GROUPS_IN_REPORT));
+        for (heading, keys) in [
+            ("Only in A", &self.only_in_a),
+            ("Different", &self.different),
+            ("Only in B", &self.only_in_b),
+        ] {
+            lines.extend(section(heading, keys, GROUPS_IN_REPORT));
+        }
         if self.is_empty() {
             let sentence = if self.is_partial() {
                 "No difference was found in what could be compared."
@@ -47,22 +54,36 @@ impl Difference {
 
     /// Says what it means to give up the side `a` and keep `b`.
     pub fn loss_lines(&self) -> Vec<String> {
-        let name = printable(&self.a.name);
         let mut lines = vec![
             format!("Kept is {}", self.b.line()),
             format!("Given up is {}", self.a.line()),
         ];
-        let headings = [
-            &format!("Lost, because only {name} has them"),
-            "Replaced by the kept version",
-            &match self.a.limits.is_empty() {
-                true => format!("Kept, although {name} deleted or never had them"),
-                false => format!("Kept, and not found in {name}"),
-            },
-        ];
-        lines.extend(self.sections(headings, GROUPS_IN_CHOICE));
+        lines.extend(self.lost(GROUPS_IN_PLAN));
+        let name = printable(&self.a.name);
+        let heading = match self.a.limits.is_empty() {
+            true => format!("Kept, although {name} deleted or never had them"),
+            false => format!("Kept, and not found in {name}"),
+        };
+        lines.extend(section(&heading, &self.only_in_b, GROUPS_IN_PLAN));
         lines.extend(self.remarks());
         lines
+    }
+
+    /// Like [`Self::loss_lines`] for one of several choices. The other choices describe the other sides.
+    pub fn choice_lines(all: &[Self]) -> Vec<String> {
+        let mut lines = Vec::from_iter(all.first().map(|it| format!("Kept is {}", it.b.line())));
+        for difference in all {
+            lines.extend(difference.lost(GROUPS_IN_CHOICE));
+            let new = Vec::from_iter(difference.remarks().filter(|it| !lines.contains(it)));
+            lines.extend(new);
+        }
+        lines
+    }
+
+    fn lost(&self, limit: usize) -> Vec<String> {
+        let heading = format!("Lost, because only {} has them", printable(&self.a.name));
+        let replaced = section("Replaced by the kept version", &self.different, limit);
+        [section(&heading, &self.only_in_a, limit), replaced].concat()
     }
 
     /// Completes the sentence "This loses ...", if the side `a` of each difference is given up.
@@ -89,22 +110,6 @@ impl Difference {
         format!("{total} as found in {names}{deletions}{unread}")
     }
 
-    fn sections(&self, headings: [&str; 3], limit: usize) -> Vec<String> {
-        let mut lines = Vec::new();
-        for (heading, keys) in
-            headings
-                .iter()
-                .zip([&self.only_in_a, &self.different, &self.only_in_b])
-        {
-            if !keys.is_empty() {
-                let groups = Groups::of(keys);
-                lines.push(format!("{heading}: {}", groups.total()));
-                lines.extend(groups.lines(limit).iter().map(|line| format!("  {line}")));
-            }
-        }
-        lines
-    }
-
     fn remarks(&self) -> impl Iterator<Item = String> {
         let partial = [&self.a, &self.b]
             .into_iter()
@@ -120,4 +125,14 @@ impl Difference {
             .then(|| "etcd's own users, roles or authentication setting differ.".to_owned());
         auth.into_iter().chain(partial)
     }
+}
+
+fn section(heading: &str, keys: &[String], limit: usize) -> Vec<String> {
+    if keys.is_empty() {
+        return Vec::new();
+    }
+    let groups = Groups::of(keys);
+    let mut lines = vec![format!("{heading}: {}", groups.total())];
+    lines.extend(groups.lines(limit).iter().map(|line| format!("  {line}")));
+    lines
 }

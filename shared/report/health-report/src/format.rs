@@ -23,11 +23,15 @@ pub fn render(assessment: &Assessment, options: ReportOptions) -> String {
             metrics::encode(&[ContextReport::new(String::new(), String::new(), outcome)])
         }
         OutputFormat::Json => pretty_json(&to_json(assessment)),
-        OutputFormat::Yaml => serde_saphyr::to_string(&to_json(assessment)).unwrap_or_default(),
+        OutputFormat::Yaml => yaml(&to_json(assessment)),
         OutputFormat::ComponentStatus => component_status_table(assessment, !options.no_headers),
         OutputFormat::ComponentStatusJson => pretty_json(&component_status_list(assessment)),
         OutputFormat::Name => member_names(assessment),
     }
+}
+
+pub fn yaml(value: &serde_json::Value) -> String {
+    serde_saphyr::to_string(value).unwrap_or_default()
 }
 
 /// Lists the members for scripts, without unresponsive addresses that match no listed member.

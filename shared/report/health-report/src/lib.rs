@@ -17,9 +17,9 @@ mod text;
 
 pub use context::{ContextReport, Outcome};
 pub use fleet::FleetReport;
-pub use format::render;
+pub use format::{render, yaml};
 pub use json::pretty_json;
 pub use options::{OutputFormat, ReportOptions};
-pub use plan::render_plan;
+pub use plan::render_steps;
 pub use table::table;
 pub use text::verdict_line;

@@ -3,13 +3,15 @@
 //! The output formats and options of the health report.
 
 use clap::ValueEnum;
+use diagnosis::rules::Scope;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
-    /// The members and the findings
+    /// The members, the causes and the next command
     #[default]
+    #[value(alias = "text")]
     Table,
-    /// More columns, all evidence and informational findings
+    /// More columns, all findings and evidence, and the command of each step
     Wide,
     /// The full report as JSON
     Json,
@@ -43,6 +45,14 @@ pub struct ReportOptions {
 impl ReportOptions {
     pub(crate) fn is_wide(self) -> bool {
         self.format == OutputFormat::Wide
+    }
+
+    pub fn scope(self) -> Scope {
+        if self.is_wide() {
+            Scope::Everything
+        } else {
+            Scope::Essential
+        }
     }
 
     /// How many lines of evidence a finding shows at most.

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 
 use cli::invocation::with_invoked_names;
 use diagnosis::report::{Assessment, Severity};
-use diagnosis::rules::{Group, grouped};
+use diagnosis::rules::{Cause, brief};
 use planner::Remedy;
 
 use super::text::{access_summary, notes, skipped_check_sentences};
@@ -15,10 +15,16 @@ use super::{ReportOptions, columns};
 /// Renders the report for a screen reader (`--plain`), with one self-contained sentence for each fact.
 pub fn render_plain(assessment: &Assessment, options: ReportOptions) -> String {
     let (wide, headers) = (options.is_wide(), !options.no_headers);
-    let mut out = String::new();
+    let (briefing, mut out) = (brief(assessment, options.scope()), String::new());
     if headers {
-        let (verdict, summary) = (assessment.verdict, &assessment.summary);
-        let _ = writeln!(out, "Verdict: {verdict}. {summary}.");
+        let (verdict, state) = (assessment.verdict, &briefing.state);
+        let _ = writeln!(out, "Verdict: {verdict}. {state}.");
+        out.extend(
+            briefing
+                .headline
+                .iter()
+                .map(|causes| format!("Cause: {causes}.\n")),
+        );
         let _ = writeln!(out, "{}", access_summary(assessment));
         for note in notes(assessment) {
             let _ = writeln!(out, "Note: {note}.");
@@ -45,32 +51,37 @@ pub fn render_plain(assessment: &Assessment, options: ReportOptions) -> String {
             .collect();
         let _ = writeln!(out, "Member {member}: {status}{}.", facts.concat());
     }
-    let groups = grouped(&assessment.findings);
-    let count = groups.len();
+    let count = briefing.causes.len();
     if headers {
         let _ = writeln!(out, "Findings: {count}.");
     }
-    for (number, group) in groups.iter().enumerate() {
-        write_finding(&mut out, number + 1, count, group, options);
+    for (number, cause) in (1..).zip(&briefing.causes) {
+        write_finding(&mut out, number, count, cause, options);
     }
-    out + &super::plan::plan_with_offer(assessment, options)
+    if !briefing.other_findings.is_empty() {
+        let _ = writeln!(
+            out,
+            "Other findings: {}.",
+            briefing.other_findings.join(", ")
+        );
+    }
+    out + &super::plan::steps_and_command(&briefing, options)
 }
 
-/// Writes finding `number` of `count`. The findings in `group` are shown as one.
+/// Writes finding `number` of `count`.
 fn write_finding(
     out: &mut String,
     number: usize,
     count: usize,
-    group: &Group<'_>,
+    cause: &Cause,
     options: ReportOptions,
 ) {
-    let finding = group.merged();
+    let finding = &cause.finding;
     let _ = writeln!(
         out,
-        "Finding {number} of {count}, {}, {}: {}. Id {}.",
+        "Finding {number} of {count}, {}, {}. Id {}.",
         finding.severity,
-        group.subject(),
-        finding.title,
+        cause.sentence(),
         finding.id
     );
     for evidence in finding.evidence.iter().take(options.evidence_limit()) {
@@ -104,7 +115,7 @@ pub(super) fn write_plain_commands(out: &mut String, remedy: &Remedy) {
                 .iter()
                 .map(|line| format!("{}\n", line.trim_start())),
         );
-        for command in &choice.commands {
+        for command in choice.shown_commands() {
             let command = with_invoked_names(command);
             let _ = writeln!(out, "Command for choice {letter}: {command}");
         }

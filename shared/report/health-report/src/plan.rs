@@ -1,62 +1,87 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The numbered plan at the end of a report. `repair` shows the same text.
+//! The numbered steps at the end of a report. `repair` shows the same text.
 
 use std::fmt::Write as _;
 
+use base::human::pluralize;
 use base::wrap::TextWidth;
 use cli::invocation::with_invoked_names;
 use cli::output::Style;
-use diagnosis::report::Assessment;
-use diagnosis::rules::Commands;
-use planner::{Plan, Step};
+use diagnosis::rules::Briefing;
+use planner::{Step, StepKind};
 
 use crate::ReportOptions;
 use crate::plain::write_plain_commands;
 use crate::text::write_remedy_commands;
 
-pub fn render_plan(plan: &Plan, options: ReportOptions) -> String {
-    let (mut out, count) = (String::new(), plan.steps.len());
+pub fn render_steps(briefing: &Briefing, options: ReportOptions) -> String {
+    let (mut out, count) = (String::new(), briefing.steps.len());
+    let width = TextWidth::new(options.columns.filter(|_| !options.plain));
     if count > 0 && !options.plain {
         let _ = writeln!(out, "{}", Style::Heading.paint("Plan"));
     }
-    for (number, step) in (1..).zip(&plan.steps) {
-        let text = step_text(step);
-        if options.plain {
-            let _ = writeln!(out, "Step {number} of {count}: {text}");
-            write_plain_commands(&mut out, &step.remedy);
-            continue;
-        }
-        // The findings are numbered too, so the steps look different.
-        let (mut prefix, width) = (format!("{number})"), TextWidth::new(options.columns));
-        let indent = prefix.len() + 1;
-        for line in width.wrap(&text, indent) {
+    for (number, step) in (1..).zip(&briefing.steps) {
+        let (mut prefix, indent) = match options.plain {
+            true => (format!("Step {number} of {count}: "), 0),
+            false => (format!("{number})"), number.to_string().len() + 2),
+        };
+        for line in width.wrap(&action(step), indent) {
             let _ = writeln!(out, "{:indent$}{line}", std::mem::take(&mut prefix));
         }
-        write_remedy_commands(&mut out, &step.remedy, width);
+        match options.plain {
+            true => write_plain_commands(&mut out, &step.remedy),
+            false => write_remedy_commands(&mut out, &step.remedy, width),
+        }
+        for line in width.wrap(&with_invoked_names(&step.notes.join("\n")), indent) {
+            let _ = writeln!(out, "{:indent$}{line}", "");
+        }
+    }
+    if briefing.later_steps > 0 {
+        let steps = pluralize(briefing.later_steps as u64, "further step");
+        let _ = writeln!(out, "The repair then shows {steps} for you to take.");
     }
     out
 }
 
-fn step_text(step: &Step) -> String {
-    let text = with_invoked_names(&step.remedy.text);
+/// The members, the conditions and the action, with a line for each sentence that is read separately.
+fn action(step: &Step) -> String {
+    let text = [
+        &step.conditions[..],
+        std::slice::from_ref(&step.remedy.text),
+    ]
+    .concat()
+    .join("\n");
+    let text = with_invoked_names(&text);
     match step.members.is_empty() {
-        true => text.to_string(),
+        true => text.into_owned(),
         false => format!("{}: {text}", step.members.join(", ")),
     }
 }
 
-/// Renders the plan, and offers `repair` if that saves the operator a command.
-pub(crate) fn plan_with_offer(assessment: &Assessment, options: ReportOptions) -> String {
-    let mut out = render_plan(&assessment.plan, options);
-    let count = assessment.plan.automatic_steps().len();
-    if count > 1 {
-        let repair = Commands(&assessment.observation).repair_command();
-        let _ = writeln!(
-            out,
-            "To run steps 1 to {count} with one command:\n  {}",
-            with_invoked_names(&repair)
-        );
-    }
+/// Renders the steps, and the `repair` command if the first one is automatic.
+pub(crate) fn steps_and_command(briefing: &Briefing, options: ReportOptions) -> String {
+    let mut out = render_steps(briefing, options);
+    let Some(repair) = &briefing.repair else {
+        return out;
+    };
+    let automatic = briefing
+        .steps
+        .iter()
+        .take_while(|it| it.kind == StepKind::Automatic);
+    let steps = match automatic.count() {
+        count if count == briefing.steps.len() => "this plan".to_owned(),
+        1 => "step 1".to_owned(),
+        count => format!("steps 1 to {count}"),
+    };
+    let repair = with_invoked_names(repair);
+    let _ = writeln!(
+        out,
+        "\nThis command runs {steps}, and asks before it changes anything:"
+    );
+    let _ = match options.plain {
+        true => writeln!(out, "Command: {repair}"),
+        false => writeln!(out, "   $ {}", Style::Heading.paint(repair)),
+    };
     out
 }

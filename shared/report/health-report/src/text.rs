@@ -2,78 +2,103 @@
 
 //! The default health report for a terminal.
 
-use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use anstream::adapter::strip_str;
 use base::plugin::Plugin;
 use base::wrap::{TextWidth, one_line};
 use cli::invocation::with_invoked_names;
 use cli::output::Style;
 use diagnosis::report::{Assessment, Evidence, Finding, Severity, Verdict};
-use diagnosis::rules::grouped;
+use diagnosis::rules::{Briefing, Cause, brief};
 use model::ListSource;
 use planner::script::indented;
 use planner::{Choice, Command, Remedy};
 
 use super::table::table;
-use super::{ReportOptions, columns};
+use super::{ReportOptions, columns, plan};
 
 const EVIDENCE_PREFIX: &str = "   | ";
 
-/// Renders the verdict, the members, the findings with the most severe first, and the plan.
+/// The screen that a report should fit. It is fixed, so that a report has the same content in every terminal.
+const SCREEN_ROWS: usize = 30;
+const SCREEN_COLUMNS: usize = 120;
+
+/// Renders the headline, the members, the causes and the next action. Evidence gives way if that exceeds one screen.
 pub fn render_text(assessment: &Assessment, options: ReportOptions) -> String {
-    let mut out = state(assessment, options);
-    if !assessment.plan.steps.is_empty() {
-        out.push('\n');
-        out.push_str(&super::plan::plan_with_offer(assessment, options));
-    }
-    out
+    let briefing = brief(assessment, options.scope());
+    let fits = |evidence_limit: &usize| {
+        let options = ReportOptions {
+            columns: Some(SCREEN_COLUMNS),
+            ..options
+        };
+        let text = strip_str(&render(assessment, &briefing, options, *evidence_limit)).to_string();
+        let rows = text
+            .lines()
+            .map(|it| it.chars().count().div_ceil(SCREEN_COLUMNS).max(1));
+        rows.sum::<usize>() <= SCREEN_ROWS
+    };
+    let evidence_limit = match options.evidence_limit() {
+        usize::MAX => usize::MAX,
+        most => (1..=most).rev().find(fits).unwrap_or(1),
+    };
+    render(assessment, &briefing, options, evidence_limit)
 }
 
-fn state(assessment: &Assessment, options: ReportOptions) -> String {
+fn render(
+    assessment: &Assessment,
+    briefing: &Briefing,
+    options: ReportOptions,
+    evidence_limit: usize,
+) -> String {
     let (wide, headers) = (options.is_wide(), !options.no_headers);
     let text_width = TextWidth::new(options.columns);
     let mut out = String::new();
     if headers {
-        out.push_str(&verdict_header(assessment, text_width));
+        out += &headline(assessment.verdict, briefing, text_width);
+        write_dim(&mut out, &access_summary(assessment), text_width);
+        for note in notes(assessment) {
+            write_dim(&mut out, &format!("note: {note}"), text_width);
+        }
         out.push('\n');
     }
-    out.push_str(&member_table(assessment, wide, headers, text_width));
-    // Informational findings must not push important ones off the screen.
-    let (detailed, id_only): (Vec<_>, Vec<_>) = assessment
-        .findings
-        .iter()
-        .partition(|finding| wide || finding.severity > Severity::Info);
-    for (index, group) in grouped(detailed).iter().enumerate() {
-        let finding = group.merged();
+    out += &member_table(assessment, wide, headers, text_width);
+    for cause in &briefing.causes {
         out.push('\n');
-        out.push_str(&title(index + 1, &group.subject(), &finding, text_width));
-        out.push_str(&finding_body(&finding, options));
+        out += &title(cause, options);
+        out += &finding_body(&cause.finding, options, evidence_limit);
     }
-    let skipped = Vec::from_iter(skipped_check_sentences(assessment).filter(|_| headers));
-    if !skipped.is_empty() || !assessment.findings.is_empty() {
+
+    let mut footer = Vec::from_iter(skipped_check_sentences(assessment).filter(|_| headers));
+    if !briefing.other_findings.is_empty() {
+        footer.push(format!(
+            "Other findings: {}",
+            briefing.other_findings.join(", ")
+        ));
+    }
+    if let Some(top) = briefing
+        .causes
+        .first()
+        .map(|it| &it.finding)
+        .or(assessment.findings.first())
+    {
+        let explain = Plugin::Health.line(&format!("explain {}", top.id));
+        let more = if wide { "" } else { "add `-o wide`, or " };
+        footer.push(format!(
+            "For more, {more}run `{}`.",
+            with_invoked_names(&explain)
+        ));
+    }
+    if !footer.is_empty() {
         out.push('\n');
     }
-    for sentence in &skipped {
+    for sentence in &footer {
         write_dim(&mut out, sentence, text_width);
     }
-    let Some(top) = assessment.findings.first() else {
-        return out;
-    };
-    if !id_only.is_empty() {
-        let ids: BTreeSet<_> = id_only.iter().map(|finding| finding.id.as_str()).collect();
-        let text = format!("Informational findings: {}", Vec::from_iter(ids).join(", "));
-        write_dim(&mut out, &text, text_width);
+    if !briefing.steps.is_empty() {
+        out.push('\n');
+        out += &plan::steps_and_command(briefing, options);
     }
-    let more = if wide {
-        ""
-    } else {
-        "For all details, add `-o wide`. "
-    };
-    let hint = format!("{more}For background on a finding, run:");
-    write_dim(&mut out, &hint, text_width);
-    let explain = format!("  {}", Plugin::Health.line(&format!("explain {}", top.id)));
-    let _ = writeln!(out, "{}", Style::Dim.paint(with_invoked_names(&explain)));
     out
 }
 
@@ -94,7 +119,7 @@ fn member_table(
         let table = table(headers.then_some(names.as_slice()), &rows);
         let fits = table
             .lines()
-            .map(|line| anstream::adapter::strip_str(line).to_string())
+            .map(|line| strip_str(line).to_string())
             .all(|line| text_width.fits(line.chars().count()));
         if fits || wide {
             return table;
@@ -118,23 +143,25 @@ pub(super) fn verdict_style(verdict: Verdict) -> Style {
     }
 }
 
-pub fn verdict_line(assessment: &Assessment, text_width: TextWidth) -> String {
-    let verdict = assessment.verdict;
-    let style = verdict_style(verdict);
-    let word = verdict.to_string().to_uppercase();
-    let indent = word.chars().count() + 2;
-    let summary = text_width.wrap(&assessment.summary, indent);
-    let summary = summary.join(&format!("\n{:indent$}", ""));
-    format!("{}  {summary}\n", style.paint(word))
+/// The verdict with the main causes, and below them the state of the members.
+fn headline(verdict: Verdict, briefing: &Briefing, text_width: TextWidth) -> String {
+    match &briefing.headline {
+        Some(causes) => verdict_line(
+            verdict,
+            &format!("{causes}\n{}", briefing.state),
+            text_width,
+        ),
+        None => verdict_line(verdict, &briefing.state, text_width),
+    }
 }
 
-fn verdict_header(assessment: &Assessment, text_width: TextWidth) -> String {
-    let mut out = verdict_line(assessment, text_width);
-    write_dim(&mut out, &access_summary(assessment), text_width);
-    for note in notes(assessment) {
-        write_dim(&mut out, &format!("note: {note}"), text_width);
-    }
-    out
+pub fn verdict_line(verdict: Verdict, text: &str, text_width: TextWidth) -> String {
+    let word = verdict.to_string().to_uppercase();
+    let indent = word.chars().count() + 2;
+    let text = text_width
+        .wrap(text, indent)
+        .join(&format!("\n{:indent$}", ""));
+    format!("{}  {text}\n", verdict_style(verdict).paint(word))
 }
 
 /// Describes which cluster was checked and how it was reached.
@@ -208,42 +235,29 @@ fn write_dim(out: &mut String, text: &str, text_width: TextWidth) {
     }
 }
 
-/// Renders a finding's heading on one line, or with the title below if it does not fit.
-fn title(number: usize, subject: &str, finding: &Finding, text_width: TextWidth) -> String {
-    let style = match finding.severity {
+/// Renders a cause's heading. A wide report also lists minor findings, so it names the severity.
+fn title(cause: &Cause, options: ReportOptions) -> String {
+    let (severity, id) = (cause.finding.severity, &cause.finding.id);
+    let style = match severity {
         Severity::Critical | Severity::Degraded => Style::Bad,
         Severity::Warning => Style::Warning,
         Severity::Info => Style::Dim,
     };
-    let severity = finding.severity.to_string().to_uppercase();
-    let title = format!("{subject}: {}", finding.title);
-    let id = &finding.id;
-    let single_line = format!("{number}. {severity}  {title}  [{id}]");
-    let severity = style.paint(severity);
-    if text_width.fits(single_line.chars().count()) {
-        let title = Style::Heading.paint(title);
-        format!("{number}. {severity}  {title}  [{id}]\n")
-    } else {
-        let mut out = format!("{number}. {severity}  [{id}]\n");
-        for line in text_width.wrap(&title, 3) {
-            let _ = writeln!(out, "   {}", Style::Heading.paint(line));
-        }
-        out
+    let mut text = format!("{} [{id}]", cause.sentence());
+    if options.is_wide() {
+        text = format!("{}  {text}", severity.to_string().to_uppercase());
     }
+    let lines = TextWidth::new(options.columns).wrap(&text, 3);
+    format!("{}\n", style.paint(lines.join("\n   ")))
 }
 
 /// Renders a finding's cause and evidence.
-fn finding_body(finding: &Finding, options: ReportOptions) -> String {
+fn finding_body(finding: &Finding, options: ReportOptions, limit: usize) -> String {
     let text_width = TextWidth::new(options.columns);
     let mut out = String::new();
     if finding.cause != finding.title {
         write_labelled(&mut out, "cause", &finding.cause, text_width);
     }
-    // If many members have a cause of their own, those lines take the place of most evidence.
-    let limit = match finding.cause.lines().count() {
-        3.. if !options.all_evidence && !options.is_wide() => 1,
-        _ => options.evidence_limit(),
-    };
     for line in evidence_lines(finding, limit, text_width) {
         let _ = writeln!(out, "{}{line}", Style::Dim.paint(EVIDENCE_PREFIX));
     }
@@ -278,7 +292,7 @@ pub(super) fn write_remedy_commands(out: &mut String, remedy: &Remedy, text_widt
             text_width,
         );
         out.extend(choice.details.iter().map(|line| format!("     {line}\n")));
-        write_commands(out, /* indentation */ 5, &choice.commands);
+        write_commands(out, /* indentation */ 5, choice.shown_commands());
     }
     if let Some(caveat) = &remedy.caveat {
         write_labelled(out, "note", caveat, text_width);

@@ -110,14 +110,24 @@ impl TargetState {
                     && facts.is_database_from_log
                     && !facts.is_database_ahead_of_log()
             });
+            // A recovery also gives up the data of every other member that is not part of the running cluster.
+            let target = subject.view.member_of(&self.target).map(|it| it.observed);
+            let mut others = subject
+                .view
+                .members
+                .iter()
+                .filter(|it| target.is_none_or(|own| !std::ptr::eq(own, it.observed)));
+            let has_two_sides =
+                others.all(|it| it.health.is_healthy() && !subject.view.has_wrong_data(it.id()));
             self.old_data.recovery_differences =
-                if is_recovered_whole || self.old_data.needs_salvage() {
+                if has_two_sides && (is_recovered_whole || self.old_data.needs_salvage()) {
                     difference
                         .iter()
                         .cloned()
                         .map(Difference::reversed)
                         .collect()
                 } else if matches!(comparison.basis, Basis::Voter(..))
+                    && !self.old_data.needs_salvage()
                     && !context.options.overrides(RefusalId::MoreDataThanHere)
                 {
                     Box::pin(Recovery::preview(

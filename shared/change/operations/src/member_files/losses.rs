@@ -40,10 +40,7 @@ pub(crate) fn with_differences(choice: Choice, differences: &[Difference]) -> Ch
     if differences.is_empty() {
         return choice;
     }
-    let details = differences
-        .iter()
-        .flat_map(Difference::loss_lines)
-        .collect();
+    let details = Difference::choice_lines(differences);
     Choice { details, ..choice }.with_loss(Difference::loss_of(differences))
 }
 

@@ -111,7 +111,7 @@ impl Recovery {
     }
 
     /// Builds the command line for `verb` with the flags of this recovery, after `change` has edited them.
-    pub(super) fn rerun_command(&self, verb: &str, change: impl FnOnce(&mut Choices)) -> String {
+    pub(crate) fn rerun_command(&self, verb: &str, change: impl FnOnce(&mut Choices)) -> String {
         let mut flags = self.record.choices.clone();
         change(&mut flags);
         let mut words = vec![verb.to_owned()];

@@ -163,7 +163,7 @@ impl Replacement {
             "To delete the old data once you no longer need it:\n  {}",
             options.cleanup_command(name)
         ));
-        if !broken.is_empty() {
+        if !broken.is_empty() && options.choices.repair.is_none() {
             report.next.push(format!(
                 "Still to repair: {}. For the next step, run:\n  {}",
                 broken.join(", "),

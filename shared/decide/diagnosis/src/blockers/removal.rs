@@ -3,7 +3,6 @@
 //! The reasons to refuse a member's removal. `remove` checks them, and the health check advises a removal
 //! only if none applies. A `Candidate` is the proposed removal, and its *target* is the member to remove.
 
-use base::shell::quote;
 use model::{ProcessState, quorum_size};
 use planner::{Command, Operation, Refusal, RefusalId};
 
@@ -85,9 +84,7 @@ impl<'a> ClusterView<'a> {
         let flags = &self.observation.access.flags;
         Some(Ok(
             match machine == MachineAccess::Destroyed && !candidate.is_joining() {
-                true => {
-                    Command::consent(&format!("remove {0} --destroyed {0}", quote(&name)), flags)
-                }
+                true => Command::remove_destroyed(name, flags),
                 false => Command::run(Operation::Remove { member: name }, flags),
             },
         ))

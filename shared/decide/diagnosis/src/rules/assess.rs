@@ -12,6 +12,7 @@ use crate::report::{
     Assessment, Finding, MemberAssessment, REPORT_SCHEMA, Severity, Subject, Verdict,
 };
 
+#[cfg_attr(not(test), allow(clippy::let_and_return))]
 pub fn assess(observation: Observation) -> Assessment {
     let view = ClusterView::new(&observation);
     let mut findings = merge_by_cause(&view, view.check_all());
@@ -40,7 +41,7 @@ pub fn assess(observation: Observation) -> Assessment {
         })
         .collect();
     let healthy = members.iter().filter(|m| m.health.is_healthy());
-    Assessment {
+    let assessment = Assessment {
         schema: REPORT_SCHEMA.to_owned(),
         verdict,
         summary,
@@ -51,7 +52,10 @@ pub fn assess(observation: Observation) -> Assessment {
         plan,
         skipped_checks,
         observation,
-    }
+    };
+    #[cfg(test)]
+    super::tests::briefings::assert_clear(&assessment);
+    assessment
 }
 
 fn verdict_of(view: &ClusterView<'_>, findings: &[Finding]) -> Verdict {

@@ -5,17 +5,35 @@
 
 use planner::{Choice, Command};
 
-use crate::report::{Finding, Subject};
+use super::alike::Names;
+use crate::report::{Finding, Severity, Subject};
 
 /// Findings that differ only in their member and its details.
 pub struct Group<'a>(Vec<&'a Finding>);
 
-/// The groups, in the order of their first findings.
+/// The groups of findings that also share their remedy, in the order of their first findings.
 pub fn grouped<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Vec<Group<'a>> {
+    group_if(findings, has_same_remedy)
+}
+
+/// The groups for a report that has a plan. It shows a finding's own remedy only if the finding merely informs.
+pub(super) fn grouped_by_problem<'a>(
+    findings: impl IntoIterator<Item = &'a Finding>,
+) -> Vec<Group<'a>> {
+    group_if(findings, |a, b| {
+        a.severity > Severity::Info || has_same_remedy(a, b)
+    })
+}
+
+fn group_if<'a>(
+    findings: impl IntoIterator<Item = &'a Finding>,
+    condition: impl Fn(&Finding, &Finding) -> bool,
+) -> Vec<Group<'a>> {
     let mut groups: Vec<Group<'_>> = Vec::new();
     for finding in findings {
         let mut candidates = groups.iter_mut();
-        match candidates.find(|group| is_same_problem(group.0[0], finding)) {
+        match candidates.find(|it| is_same_problem(it.0[0], finding) && condition(it.0[0], finding))
+        {
             Some(group) => group.0.push(finding),
             None => groups.push(Group(vec![finding])),
         }
@@ -26,9 +44,12 @@ pub fn grouped<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Vec<Group
 fn is_same_problem(a: &Finding, b: &Finding) -> bool {
     matches!(a.subject, Subject::Member { .. })
         && matches!(b.subject, Subject::Member { .. })
-        && (&a.id, a.severity, &a.title) == (&b.id, b.severity, &b.title)
-        && a.remedy.text == b.remedy.text
-        && choice_texts(a).eq(choice_texts(b))
+        && (&a.id, a.severity) == (&b.id, b.severity)
+        && Names::new([name(a), name(b)]).are_alike(&a.title, &b.title)
+}
+
+fn has_same_remedy(a: &Finding, b: &Finding) -> bool {
+    a.remedy.text == b.remedy.text && choice_texts(a).eq(choice_texts(b))
 }
 
 impl Group<'_> {
@@ -43,13 +64,24 @@ impl Group<'_> {
         }
     }
 
+    /// The names of the members. It is empty if the finding is about something else.
+    pub(super) fn members(&self) -> Vec<String> {
+        let names = self.0.iter().map(|it| name(it).to_owned());
+        names.filter(|it| !it.is_empty()).collect()
+    }
+
     /// The first finding, with the causes, evidence and commands of all.
     pub fn merged(&self) -> Finding {
         let mut merged = self.0[0].clone();
-        if self.0.iter().any(|finding| finding.cause != merged.cause) {
-            let causes = self.0.iter().map(|f| format!("{}: {}", name(f), f.cause));
-            merged.cause = causes.collect::<Vec<_>>().join("\n");
-        }
+        let names = Names::new(self.0.iter().map(|it| name(it)));
+        merged.title = names.join(self.0.iter().map(|it| &it.title)).join("; ");
+        merged.cause = match &names.join(self.0.iter().map(|it| &it.cause))[..] {
+            [shared] => shared.clone(),
+            _ => {
+                let causes = self.0.iter().map(|f| format!("{}: {}", name(f), f.cause));
+                causes.collect::<Vec<_>>().join("\n")
+            }
+        };
         // Interleave the evidence, so that every member's first item comes before any second item.
         merged.evidence.clear();
         let longest = self.0.iter().map(|f| f.evidence.len()).max().unwrap_or(0);
@@ -74,7 +106,7 @@ fn choice_texts(finding: &Finding) -> impl Iterator<Item = String> {
 }
 
 /// Appends the new commands. If both lists end with the same command, such as a check, it stays last.
-fn merge_commands(commands: &mut Vec<Command>, more: &[Command]) {
+pub(super) fn merge_commands(commands: &mut Vec<Command>, more: &[Command]) {
     let last = commands.pop_if(|last| more.last() == Some(last));
     add_new(commands, more.iter());
     add_new(commands, last.iter());
@@ -87,7 +119,10 @@ fn name(finding: &Finding) -> &str {
     }
 }
 
-fn add_new<'a, T: Clone + PartialEq + 'a>(list: &mut Vec<T>, items: impl Iterator<Item = &'a T>) {
+pub(super) fn add_new<'a, T: Clone + PartialEq + 'a>(
+    list: &mut Vec<T>,
+    items: impl Iterator<Item = &'a T>,
+) {
     for item in items {
         if !list.contains(item) {
             list.push(item.clone());

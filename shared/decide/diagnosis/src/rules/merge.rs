@@ -50,6 +50,7 @@ const CAUSES_AND_SYMPTOMS: &[(&str, &str)] = &[
     (alarms::NOSPACE.id, space::FRAGMENTED.id),
     (membership::UNSTARTED.id, membership::EVEN_VOTERS.id),
     (MEMBER_REMOVED, membership::EVEN_VOTERS.id),
+    (membership::UNLISTED_ADDRESS.id, membership::EVEN_VOTERS.id),
     (learners::STALLED.id, membership::EVEN_VOTERS.id),
     (learners::PRESENT.id, membership::EVEN_VOTERS.id),
     (MEMBER_REMOVED, membership::NODE_WITHOUT_MEMBER.id),

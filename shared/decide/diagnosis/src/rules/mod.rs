@@ -6,7 +6,9 @@
 //! cluster again. The other modules hold shared advice and calculations.
 
 mod advice;
+mod alike;
 mod assess;
+mod briefing;
 pub(crate) mod family;
 mod grouping;
 mod histogram;
@@ -29,6 +31,7 @@ mod summary;
 mod tests;
 
 pub use assess::assess;
+pub use briefing::{Briefing, Cause, Scope, brief};
 pub(crate) use family::space::{
     is_fragmented, is_near_quota, is_quota_guessed, may_shrink, quota_bytes,
 };

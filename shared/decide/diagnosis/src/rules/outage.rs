@@ -7,7 +7,7 @@ use model::ProcessState;
 
 use super::family::{
     access, addresses, bottlenecks, certificates, expiry, identity, kubelet, kubernetes,
-    membership, process, quorum_loss,
+    membership, process, quorum_loss, stateful_set,
 };
 use super::{ClusterView, MemberView, rank};
 use crate::report::{Finding, Severity, Subject};
@@ -22,6 +22,8 @@ const OUTAGE_CAUSES: &[&str] = &[
     kubelet::PROBE.id,
     kubelet::STOPPED.id,
     process::OOM.id,
+    stateful_set::PENDING.id,
+    stateful_set::UNBOUND.id,
 ];
 
 const LIMITS: &[&str] = &[

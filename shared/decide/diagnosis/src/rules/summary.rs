@@ -3,7 +3,8 @@
 //! Writes the one-sentence summary at the top of a health report.
 
 use super::family::identity;
-use super::{ClusterView, grouped, outage};
+use super::grouping::grouped_by_problem;
+use super::{ClusterView, outage};
 use crate::report::{Finding, Severity, Subject, Verdict};
 use crate::view::labels;
 
@@ -45,7 +46,8 @@ fn tolerance_text(view: &ClusterView<'_>) -> String {
 }
 
 fn attention_text(findings: &[Finding]) -> String {
-    let count = grouped(findings.iter().filter(|f| f.severity >= Severity::Warning)).len();
+    let count =
+        grouped_by_problem(findings.iter().filter(|f| f.severity >= Severity::Warning)).len();
     match count {
         1 => "one finding needs attention".to_owned(),
         n => format!("{n} findings need attention"),
@@ -129,6 +131,9 @@ fn unknown_summary(view: &ClusterView<'_>) -> String {
     if members.any(|m| m.observed.answered() || m.observed.cannot_serve_login()) {
         return "too few members responded to determine whether the cluster has a quorum"
             .to_owned();
+    }
+    if let [only] = &view.members[..] {
+        return format!("{} did not answer", only.label());
     }
     let noun = if view.observation.listed().next().is_some() {
         "members"

@@ -78,6 +78,10 @@ pub(crate) fn data_choices(state: &TargetState, options: &Options, verb: &str) -
         "node" => Command::keep(
             KeptData::Cluster {
                 replaced: member.clone(),
+                accept_data_loss: state
+                    .old_data
+                    .containment()
+                    .is_some_and(|it| it.needs_consent()),
             },
             &options.access_flags,
             line,
@@ -105,7 +109,12 @@ pub(crate) fn data_choices(state: &TargetState, options: &Options, verb: &str) -
         [replace],
     );
     let recover = Choice::new(
-        format!("Put the data of {name} on every member, which restarts them all."),
+        match salvage {
+            true => format!(
+                "Salvage the damaged database of {name}, and put that data on every member, which restarts them all."
+            ),
+            false => format!("Put the data of {name} on every member, which restarts them all."),
+        },
         [recover],
     );
     let difference = &state.old_data.difference;
@@ -115,7 +124,7 @@ pub(crate) fn data_choices(state: &TargetState, options: &Options, verb: &str) -
             difference.as_slice(),
         ),
         with_differences(
-            recover.with_loss("any writes that only the running cluster has"),
+            recover.with_loss("any writes that only the other members have"),
             &state.old_data.recovery_differences,
         ),
     ]

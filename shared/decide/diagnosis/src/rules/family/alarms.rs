@@ -28,8 +28,7 @@ pub(crate) const NOSPACE: Rule = Rule {
               neither scale a workload down nor delete an object that has a finalizer.",
     need: Need::Maintenance,
     remedy: "Compact, defragment one member at a time, and disarm the alarm. \
-             `kubectl etcd-replace defrag` does that, and shows what fills the database if that \
-             is not enough.",
+             If that is not enough, the command shows what fills the database.",
     reference: "https://etcd.io/docs/latest/op-guide/maintenance/#space-quota",
 };
 pub(crate) const CORRUPT: Rule = Rule {

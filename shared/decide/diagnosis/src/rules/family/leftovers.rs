@@ -158,8 +158,8 @@ fn forced_restart_finding(
              flag from {}, if it is still there, and restart it.",
             member.place_of("force-new-cluster")
         ))
-        .then("Check again, and replace the other members one at a time. Keep every data directory, \
-               because it can hold acknowledged writes that this member lacks.")
+        .then("Keep every data directory, because it can hold acknowledged writes that this member lacks. \
+               The next repair compares them, and asks which data to keep.")
         .with_evidence(source, "force-new-cluster is true")
         .with_evidence("member list", "1 voting member");
     if initial_size > 1 {

@@ -203,6 +203,9 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let hangs = member.no_response_error(&timeouts).is_some();
         let cause = match (member.observed.answered(), &member.observed.process) {
             (true, _) => "it answers with this cluster's id, but as a member that is not listed",
+            _ if member.process_state() == ProcessState::Paused => {
+                "its process is paused, so its data is unknown"
+            }
             _ if hangs => {
                 "it accepts connections but does not respond, as a restarted member without a \
                  quorum does, so its cluster and its data are unknown"

@@ -57,7 +57,7 @@ const RESTARTING: Rule = Rule {
     remedy: "Read the end of its log.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
-const EXITED: Rule = Rule {
+pub(crate) const EXITED: Rule = Rule {
     id: "process-exited",
     title: "etcd is not running",
     severity: Severity::Degraded,
@@ -66,7 +66,7 @@ const EXITED: Rule = Rule {
     authority: "container runtime",
     meaning: "The process was stopped, or it exited and was not restarted.",
     need: Need::Start,
-    remedy: "Check its log to see why it stopped, and then start it.",
+    remedy: "Start it again; its log shows why it stopped.",
     reference: "https://etcd.io/docs/latest/op-guide/failures/",
 };
 const CREATED: Rule = Rule {

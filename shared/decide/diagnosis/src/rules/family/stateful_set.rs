@@ -58,7 +58,7 @@ const UNLISTED: Rule = Rule {
     reference: DOCUMENTATION,
 };
 
-const PENDING: Rule = Rule {
+pub(crate) const PENDING: Rule = Rule {
     id: "pod-pending",
     title: "the pod cannot be scheduled",
     severity: Severity::Degraded,
@@ -71,7 +71,7 @@ const PENDING: Rule = Rule {
     reference: DOCUMENTATION,
 };
 
-const UNBOUND: Rule = Rule {
+pub(crate) const UNBOUND: Rule = Rule {
     id: "volume-unbound",
     title: "the pod's volume claim is not bound",
     severity: Severity::Degraded,

@@ -4,6 +4,7 @@
 //! almost do.
 
 mod around;
+pub(super) mod briefings;
 mod catalogue;
 mod commands;
 mod data;

@@ -34,13 +34,10 @@ fn fault(text: &str) -> Option<&'static str> {
 }
 
 pub(crate) fn assert_readable(plan: &Plan) {
-    for remedy in plan.steps.iter().map(|step| &step.remedy) {
-        for text in remedy
-            .choices
-            .iter()
-            .map(|choice| &choice.label)
-            .chain([&remedy.text])
-        {
+    for step in &plan.steps {
+        let remedy = &step.remedy;
+        let labels = remedy.choices.iter().map(|choice| &choice.label);
+        for text in labels.chain(step.texts()) {
             assert_eq!(fault(text), None, "{text}");
         }
         let unknown = commands_without_evidence(&remedy.text, remedy.all_commands());

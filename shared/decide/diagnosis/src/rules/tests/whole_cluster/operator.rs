@@ -70,7 +70,8 @@ fn number_after(text: &str, prefix: &str) -> Option<usize> {
 
 impl Operator<'_> {
     fn step(&mut self, step: &Step) -> Followed {
-        let (text, commands) = (&step.remedy.text, &step.remedy.commands);
+        let text = &Vec::from_iter(step.texts().cloned()).join(" ");
+        let commands = &step.remedy.commands;
         let members = Vec::from_iter(
             step.members
                 .iter()

@@ -1,0 +1,419 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Collects every decision that the rest of a plan is known to need, and turns each answer into one command.
+
+use base::error::{Kind, ShownError};
+use diagnosis::report::Assessment;
+use engine::interrupt::cancel_on_interrupt;
+use operations::data_choice;
+use operations::repair::Work;
+use planner::{
+    Choice, Command, KeptData, Need, Operation, Plan, Refusal, RefusalId, Remedy, Step, StepKind,
+};
+
+use super::Repair;
+use super::answers::{Answers, OVERRIDES, add_new, work_of};
+
+/// What the operator is asked, beside the choices of the plan's first step.
+#[derive(Default)]
+pub(super) struct Question {
+    /// The answers that make each of those choices, if `repair` can carry it out.
+    pub answers: Vec<Option<Answers>>,
+    /// What keeping the cluster's data means for each member whose data was compared with it.
+    pub compared: Vec<KeptData>,
+}
+
+/// What the other steps of the plan need if the running cluster is kept.
+#[derive(Default)]
+struct Outlook {
+    answers: Answers,
+    access_flags: Vec<String>,
+    /// The choices between the cluster's data and that of each further member.
+    choices: Vec<Choice>,
+    /// The refusals that `answers` overrides.
+    accepted: Vec<String>,
+}
+
+impl Repair {
+    /// Completes the choices of the first step. This reads the members' files, and changes nothing.
+    pub(super) async fn pose(
+        &mut self,
+        assessment: &mut Assessment,
+    ) -> Result<Question, ShownError> {
+        if self.refusals.is_empty() {
+            self.compare_choices(&mut assessment.plan).await?;
+        }
+        let Some(step) = assessment
+            .plan
+            .steps
+            .first()
+            .filter(|it| !it.remedy.choices.is_empty())
+        else {
+            return Ok(Question::default());
+        };
+        let outlook = Box::pin(self.look_ahead(step, &assessment.plan)).await?;
+        let mut choices = step.remedy.choices.clone();
+        let mut question = Question::default();
+        for choice in choices.iter().chain(&outlook.choices) {
+            if let Some((Work::Keep(data @ KeptData::Cluster { .. }), _)) = work_of(choice) {
+                question.compared.push(data);
+            }
+        }
+        add_further_choices(&mut choices, &outlook.choices);
+
+        let overrides = open(&self.refusals)
+            .map(|it| it.id)
+            .filter(|id| OVERRIDES.contains(id));
+        let overrides = Answers {
+            overridden: overrides.collect(),
+            ..Answers::default()
+        };
+        let only_needs_overrides = open(&self.refusals).all(|it| OVERRIDES.contains(&it.id));
+        for choice in &mut choices {
+            let mut access_flags = self.environment.options.access_flags.clone();
+            let (mut answers, keeps_cluster) = match work_of(choice) {
+                Some((work, flags)) => {
+                    access_flags = flags.to_vec();
+                    let is_recovery = matches!(work, Work::Keep(KeptData::Member { .. }));
+                    (Answers::allowing(&work, assessment), !is_recovery)
+                }
+                None if only_needs_overrides
+                    && !overrides.overridden.is_empty()
+                    && choice.commands.iter().any(Command::needs_consent) =>
+                {
+                    (Some(Answers::default()), true)
+                }
+                None => (None, false),
+            };
+            if let Some(answers) = &mut answers {
+                // The earlier answers still apply to the rest of the plan, but each loss is accepted only once.
+                answers.add(&Answers {
+                    keep: None,
+                    ..self.answers.clone()
+                });
+                answers.add(&overrides);
+                if keeps_cluster {
+                    answers.add(&outlook.answers);
+                    add_new(&mut access_flags, outlook.access_flags.iter().cloned());
+                    choice.details.extend(outlook.details());
+                }
+                let mut options = self.environment.options.clone();
+                options.access_flags = access_flags;
+                choice.answer = Some(options.command_with_flags(&answers.arguments()).into());
+            }
+            question.answers.push(answers);
+        }
+        assessment.plan.steps[0].remedy.choices = choices;
+        Ok(question)
+    }
+
+    /// Compares the data of the decisions with which the plan begins. The first that turns out to be a choice of data
+    /// is asked first, because a join assumes that the running cluster has the right data.
+    async fn compare_choices(&mut self, plan: &mut Plan) -> Result<(), ShownError> {
+        for (position, step) in plan.steps.clone().iter().enumerate() {
+            if step.kind == StepKind::Automatic {
+                break;
+            }
+            if step.remedy.all_commands().all(Command::is_read_only) {
+                continue;
+            }
+            let is_about_data = expects_loss(step)
+                || matches!(step.operation(), Some((Operation::CompareFiles, _)));
+            if !is_about_data && rejoined_by(step).is_none() {
+                break;
+            }
+            let own_flags = &self.environment.options.access_flags[..];
+            let (operation, flags) = step
+                .operation()
+                .unwrap_or((&Operation::CompareFiles, own_flags));
+            let member = match operation {
+                Operation::Replace { member, .. } => Some(member.as_str()),
+                _ => None,
+            };
+            let mut refusals = self.refusals_of(member, flags, is_about_data).await?;
+            if refusals.iter().any(has_data_choice) {
+                let (kind, mut completed) =
+                    step_after(&refusals, Command::run(operation.clone(), flags));
+                let others = step
+                    .remedy
+                    .choices
+                    .iter()
+                    .filter(|it| it.loses.is_none() && work_of(it).is_none());
+                completed.choices.extend(others.cloned());
+                if let [name] = &step.members[..] {
+                    completed.caveat = Some(format!("Do not start {name} yourself."));
+                }
+                let is_requested = self
+                    .answers
+                    .rejoin
+                    .iter()
+                    .any(|it| Some(it.as_str()) == member);
+                plan.steps[..=position].rotate_right(1);
+                self.replace_first_step(plan, kind, completed);
+                (self.refusals, self.is_join_optional) =
+                    (refusals, !is_about_data && !is_requested);
+                break;
+            }
+            if is_about_data {
+                refusals.retain(|it| it.id != RefusalId::HasQuorum);
+                engine::output::print_refusals(self.environment.printer, &refusals);
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the answers against the plan. If its first operation would be refused with a choice of data, that choice
+    /// takes its place, so that `--keep` applies to it.
+    pub(super) async fn check_answers(
+        &mut self,
+        assessment: &mut Assessment,
+    ) -> Result<(), ShownError> {
+        let refuse = |message: String| {
+            let hint = format!(
+                "Nothing was changed. Run the repair without that flag:\n  {}",
+                self.environment.options.command("repair")
+            );
+            Err(ShownError::refused(message).with_hint(hint))
+        };
+        for member in &assessment.observation.members {
+            let is_seen =
+                member.answered() || member.process.as_ref().is_some_and(|it| it.pod.is_none());
+            if is_seen && self.answers.destroyed.contains(&member.label) {
+                return refuse(format!(
+                    "the machine of {0} responds, which contradicts `--destroyed {0}`",
+                    member.label
+                ));
+            }
+        }
+        let Some((keep, (operation, flags))) = self
+            .answers
+            .keep
+            .as_ref()
+            .zip(self.next_operation(&assessment.plan))
+        else {
+            return Ok(());
+        };
+        let member = match &operation {
+            Operation::Replace { member, .. } => Some(member.as_str()),
+            Operation::CompareFiles => None,
+            _ => return Ok(()),
+        };
+        let refusals = self
+            .refusals_of(member, &flags, /* is_about_data */ false)
+            .await?;
+        if refusals.iter().any(has_data_choice) {
+            let (kind, remedy) = step_after(&refusals, Command::run(operation, &flags));
+            self.replace_first_step(&mut assessment.plan, kind, remedy);
+            self.refusals = refusals;
+        } else if member == Some(keep.as_str()) {
+            return refuse(format!(
+                "`--keep {keep}` names a member that the plan replaces, and no write was found that only it has"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Opens each replacement that is still to come, to learn what it will ask.
+    async fn look_ahead(&self, question: &Step, plan: &Plan) -> Result<Outlook, ShownError> {
+        let mut outlook = Outlook::default();
+        let is_about_data = question
+            .remedy
+            .choices
+            .iter()
+            .any(|it| matches!(work_of(it), Some((Work::Keep(_), _))));
+        for step in plan.steps.iter().chain(&self.dropped_steps) {
+            let Some((Operation::Replace { member, .. }, flags)) = step.operation() else {
+                continue;
+            };
+            let replaces_it = |choice: &Choice| matches!(work_of(choice), Some((Work::Keep(KeptData::Cluster { replaced, .. }), _)) if replaced == *member);
+            let is_asked =
+                step.members == question.members || question.remedy.choices.iter().any(replaces_it);
+            if is_asked && !self.refusals.is_empty() {
+                continue;
+            }
+            let refusals = self
+                .refusals_of(Some(member), flags, expects_loss(step))
+                .await?;
+            let choices = refusals
+                .iter()
+                .filter(|it| has_data_choice(it))
+                .flat_map(|it| &it.choices);
+            if !is_about_data && choices.clone().next().is_some() {
+                continue;
+            }
+            outlook.choices.extend(choices.cloned());
+            if step.kind == StepKind::Decision && !is_asked {
+                add_new(&mut outlook.answers.rejoin, rejoined_by(step));
+            }
+            add_new(&mut outlook.access_flags, flags.iter().cloned());
+            for refusal in open(&refusals).filter(|it| OVERRIDES.contains(&it.id)) {
+                add_new(&mut outlook.answers.overridden, [refusal.id]);
+                if open(&self.refusals).all(|it| it.sentence != refusal.sentence) {
+                    add_new(&mut outlook.accepted, [refusal.sentence.clone()]);
+                }
+            }
+        }
+        Ok(outlook)
+    }
+
+    /// The refusals of the replacement of `member` or, without one, of a recovery. Data that the cluster contains
+    /// is offered as a choice only if `is_about_data`.
+    async fn refusals_of(
+        &self,
+        member: Option<&str>,
+        flags: &[String],
+        is_about_data: bool,
+    ) -> Result<Vec<Refusal>, ShownError> {
+        let environment = self.with_access(self.answered_environment(), flags)?;
+        let mut refusals =
+            match cancel_on_interrupt(Box::pin(data_choice::prepare(environment, member))).await {
+                Ok(refusals) => refusals,
+                Err(error) if error.kind() == Kind::Interrupted => return Err(error),
+                Err(error) => {
+                    let warning = format!("the data could not be compared: {}", error.message());
+                    self.environment.printer.warning(&warning);
+                    Vec::new()
+                }
+            };
+        let loses_nothing = |choice: &Choice| {
+            matches!(
+                work_of(choice),
+                Some((
+                    Work::Keep(KeptData::Cluster {
+                        accept_data_loss: false,
+                        ..
+                    }),
+                    _
+                ))
+            )
+        };
+        refusals.retain(|it| {
+            !it.overridden && (is_about_data || !it.choices.iter().any(loses_nothing))
+        });
+        Ok(refusals)
+    }
+
+    /// Also drops the later steps, which assumed that the first would run as planned.
+    pub(super) fn replace_first_step(&mut self, plan: &mut Plan, kind: StepKind, remedy: Remedy) {
+        self.dropped_steps = std::mem::take(&mut plan.steps);
+        if let Some(first) = self.dropped_steps.first().cloned() {
+            plan.steps = Step {
+                kind,
+                remedy,
+                conditions: Vec::new(),
+                notes: Vec::new(),
+                ..first
+            }
+            .split();
+        }
+    }
+}
+
+impl Outlook {
+    fn details(&self) -> Vec<String> {
+        let mut lines =
+            Vec::from_iter(self.accepted.iter().map(|it| format!("Accepts that {it}.")));
+        if !self.answers.rejoin.is_empty() {
+            lines.push(format!(
+                "Also adds {} again.",
+                self.answers.rejoin.join(", ")
+            ));
+        }
+        lines
+    }
+}
+
+/// Keeping the cluster gives up the data of every further member too. Keeping one of them is a choice of its own.
+fn add_further_choices(choices: &mut Vec<Choice>, further: &[Choice]) {
+    let keeps_cluster =
+        |it: &Choice| matches!(work_of(it), Some((Work::Keep(KeptData::Cluster { .. }), _)));
+    for choice in further {
+        match choices.iter_mut().find(|it| keeps_cluster(it)) {
+            Some(first) if keeps_cluster(choice) => {
+                first.label = "Keep the data of the running cluster, and set the other data aside."
+                    .to_owned();
+                let losses = Vec::from_iter(first.loses.iter().chain(&choice.loses).cloned());
+                first.loses = Some(losses.join("; and "));
+                // The first line describes the side that is kept, which is the same.
+                first.details.extend(choice.details.iter().skip(1).cloned());
+            }
+            Some(_) => choices.push(choice.clone()),
+            None => {}
+        }
+    }
+}
+
+fn open(refusals: &[Refusal]) -> impl Iterator<Item = &Refusal> {
+    refusals.iter().filter(|it| !it.overridden)
+}
+
+fn expects_loss(step: &Step) -> bool {
+    step.remedy.need == Need::DataChoice || step.remedy.choices.iter().any(|it| it.loses.is_some())
+}
+
+/// The member that the step offers to add again.
+fn rejoined_by(step: &Step) -> Option<String> {
+    match step.operation()? {
+        (Operation::Replace { member, .. }, _) if !step.remedy.choices.is_empty() => {
+            Some(member.clone())
+        }
+        _ => None,
+    }
+}
+
+fn has_data_choice(refusal: &Refusal) -> bool {
+    refusal
+        .choices
+        .iter()
+        .any(|it| matches!(work_of(it), Some((Work::Keep(_), _))))
+}
+
+/// Turns refusals into the next step. An operation reads more than a check does, and may name a better one.
+pub(super) fn step_after(refusals: &[Refusal], refused: Command) -> (StepKind, Remedy) {
+    let mut open = Vec::from_iter(open(refusals));
+    if let [refusal] = open[..]
+        && matches!(
+            refusal.id,
+            RefusalId::MembersIntact | RefusalId::StartUnsafe | RefusalId::ChangeWouldBeRefused
+        )
+    {
+        let remedy = refusal.to_remedy();
+        if remedy.is_automatic() {
+            return (StepKind::Automatic, remedy);
+        }
+    }
+    // The commands of a choice are refused until the other causes are gone.
+    open.sort_by_key(|it| (!it.choices.is_empty(), OVERRIDES.contains(&it.id)));
+    let Some(refusal) = open.pop() else {
+        let text = "Run this command yourself.";
+        return (
+            StepKind::Decision,
+            Remedy::new(Need::Attention, [], text, [refused]),
+        );
+    };
+    let mut remedy = refusal.to_remedy();
+    // Each answer has the flags of the other refusals, so those need no step.
+    let earlier = open.into_iter().filter(|it| !OVERRIDES.contains(&it.id));
+    remedy.before.splice(..0, earlier.map(Refusal::to_remedy));
+    if let Some(flag) = &refusal.override_flag
+        && remedy.choices.is_empty()
+    {
+        let own = remedy
+            .commands
+            .iter()
+            .filter(|it| !it.contains(flag.as_str()))
+            .cloned();
+        let choices = [
+            Choice::new("Correct that, and run the repair again.", own),
+            Choice::new(
+                format!("Continue although {}.", refusal.id.title()),
+                [refused.overriding(flag)],
+            ),
+        ];
+        remedy = remedy.with_choices(choices);
+    } else if remedy.commands.is_empty() {
+        remedy.commands.push(refused);
+    }
+    (StepKind::Decision, remedy)
+}

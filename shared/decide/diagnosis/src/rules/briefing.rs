@@ -1,0 +1,222 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Decides what a person is told about an assessment: the headline, the causes and the next action. The health
+//! report and `repair` only lay this out.
+
+use base::plugin::Plugin;
+use planner::{Command, Operation, StartSafety, Step, StepKind};
+
+use super::alike::Names;
+use super::family::{process, quorum_loss};
+use super::grouping::{add_new, grouped_by_problem, merge_commands};
+use crate::report::{Assessment, Finding, FindingId, Severity, Subject};
+
+/// The headline names at most this many causes, unless more are critical.
+const CAUSES_IN_HEADLINE: usize = 2;
+
+/// The step that a health check words for `recover --dry-run`, as `repair` carries it out.
+const COMPARE_FILES: &str = "Compare the members' files. Then start the intact members, or recover the cluster if \
+    that loses no write. Until then, do not start, remove or wipe any member.";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// Only what changes a decision.
+    Essential,
+    /// Every finding, and every step with its own commands.
+    Everything,
+}
+
+#[derive(Clone, Debug)]
+pub struct Briefing {
+    /// The main causes. It is `None` if `state` already names them.
+    pub headline: Option<String>,
+    /// The state of the members and the quorum.
+    pub state: String,
+    pub causes: Vec<Cause>,
+    /// The symptoms, and the warnings that can wait, which `causes` leaves out.
+    pub other_findings: Vec<FindingId>,
+    pub steps: Vec<Step>,
+    /// How many steps are left out, because they need the operator only after `repair` has run.
+    pub later_steps: usize,
+    /// The command that runs the automatic steps, if the plan begins with one.
+    pub repair: Option<Command>,
+}
+
+/// One problem, with all members that have it.
+#[derive(Clone, Debug)]
+pub struct Cause {
+    pub members: Vec<String>,
+    pub finding: Finding,
+}
+
+impl Cause {
+    /// The title, after the names of the members unless it has them.
+    pub fn sentence(&self) -> String {
+        let (title, names) = (&self.finding.title, self.members.join(", "));
+        match &self.finding.subject {
+            Subject::Node { .. } => format!("{}: {title}", self.finding.subject),
+            _ if title.starts_with(&names) => title.clone(),
+            _ => format!("{names}: {title}"),
+        }
+    }
+}
+
+pub fn brief(assessment: &Assessment, scope: Scope) -> Briefing {
+    let names = Names::new(assessment.members.iter().map(|it| it.label.as_str()));
+    let needed = needed_steps(assessment);
+    let is_essential = |finding: &&Finding| is_cause(assessment, finding, needed);
+    let essential = causes(assessment, assessment.findings.iter().filter(is_essential));
+    let mut briefing = Briefing {
+        headline: headline(&essential, &assessment.summary),
+        state: assessment.summary.clone(),
+        causes: essential,
+        other_findings: Vec::new(),
+        steps: merged(needed, &names),
+        later_steps: 0,
+        repair: repair_command(assessment),
+    };
+    if scope == Scope::Everything {
+        briefing.causes = causes(assessment, &assessment.findings);
+        briefing.steps.clone_from(&assessment.plan.steps);
+        return briefing;
+    }
+    let others = assessment.findings.iter().filter(|it| !is_essential(it));
+    add_new(&mut briefing.other_findings, others.map(|it| &it.id));
+    if briefing.repair.is_some() {
+        // An operator who followed a later step now would lack its conditions, so only their number is given.
+        briefing.later_steps = briefing.steps.len();
+        let automatic = briefing
+            .steps
+            .iter()
+            .take_while(|it| it.kind == StepKind::Automatic);
+        briefing.steps.truncate(automatic.count());
+        briefing.later_steps -= briefing.steps.len();
+        briefing.steps.iter_mut().for_each(leave_to_repair);
+    }
+    briefing
+}
+
+fn causes<'a>(
+    assessment: &Assessment,
+    findings: impl IntoIterator<Item = &'a Finding>,
+) -> Vec<Cause> {
+    let findings = Vec::from_iter(findings.into_iter().map(|it| with_hazard(assessment, it)));
+    let groups = grouped_by_problem(&findings);
+    Vec::from_iter(groups.iter().map(|group| Cause {
+        members: group.members(),
+        finding: group.merged(),
+    }))
+}
+
+/// That a member has stopped is only a symptom if its files forbid a start.
+fn with_hazard(assessment: &Assessment, finding: &Finding) -> Finding {
+    let mut finding = finding.clone();
+    if let Subject::Member { name, .. } = &finding.subject
+        && finding.id == process::EXITED.id
+        && let Some(member) = assessment.members.iter().find(|it| it.label == *name)
+        && let Some(hazard) = member.start.as_ref().and_then(StartSafety::hazard)
+    {
+        finding.title = format!("etcd is down and must not start: {hazard}");
+    }
+    finding
+}
+
+fn is_severe(finding: &Finding) -> bool {
+    finding.severity >= Severity::Degraded
+}
+
+fn is_cause(assessment: &Assessment, finding: &Finding, steps: &[Step]) -> bool {
+    let mut severe = assessment.findings.iter().filter(|it| is_severe(it));
+    match finding.severity {
+        Severity::Info => false,
+        Severity::Warning => {
+            severe.next().is_none()
+                || steps
+                    .iter()
+                    .any(|it| it.findings.iter().any(|id| finding.id == id.as_str()))
+        }
+        // The state already says that the quorum is lost, and the other findings say why.
+        _ => finding.id != quorum_loss::LOST.id || severe.all(|it| it.id == finding.id),
+    }
+}
+
+/// The plan without the warnings at its end, if something worse is wrong. A warning that comes earlier blocks a repair.
+fn needed_steps(assessment: &Assessment) -> &[Step] {
+    let (findings, steps) = (&assessment.findings, &assessment.plan.steps[..]);
+    let is_severe_id = |id: &String| {
+        findings
+            .iter()
+            .any(|it| it.id == id.as_str() && is_severe(it))
+    };
+    // A step without a finding continues an unfinished run.
+    let is_needed =
+        |step: &Step| step.findings.is_empty() || step.findings.iter().any(is_severe_id);
+    match steps.iter().rposition(is_needed) {
+        Some(last) if findings.iter().any(is_severe) => {
+            &steps[..assessment.plan.automatic_steps().len().max(last + 1)]
+        }
+        _ => steps,
+    }
+}
+
+fn headline(causes: &[Cause], state: &str) -> Option<String> {
+    let critical = causes
+        .iter()
+        .filter(|it| it.finding.severity == Severity::Critical)
+        .count();
+    let mut main = causes.iter().take(critical.max(1));
+    if main.all(|it| state.contains(&it.finding.title)) {
+        return None;
+    }
+    let count = critical.max(CAUSES_IN_HEADLINE);
+    let mut parts = Vec::from_iter(causes.iter().take(count).map(Cause::sentence));
+    if causes.len() > count {
+        parts.push(format!("and {} more", causes.len() - count));
+    }
+    Some(parts.join("; "))
+}
+
+/// Makes one step of consecutive steps that do the same for several members, and states each condition once.
+fn merged(steps: &[Step], names: &Names<'_>) -> Vec<Step> {
+    let is_same = |a: &Step, b: &Step| {
+        a.kind == b.kind
+            && a.remedy.choices.is_empty()
+            && b.remedy.choices.is_empty()
+            && a.remedy.caveat == b.remedy.caveat
+            && names.are_alike(&a.remedy.text, &b.remedy.text)
+    };
+    let mut merged: Vec<Step> = Vec::new();
+    for same in steps.chunk_by(is_same) {
+        let mut step = same[0].clone();
+        for other in &same[1..] {
+            add_new(&mut step.members, other.members.iter());
+            add_new(&mut step.findings, other.findings.iter());
+            merge_commands(&mut step.remedy.commands, &other.remedy.commands);
+        }
+        step.remedy.text = names.join(same.iter().map(|it| &it.remedy.text)).join(" ");
+        step.notes = names.join(same.iter().flat_map(|it| &it.notes));
+        step.conditions = names.join(same.iter().flat_map(|it| &it.conditions));
+        step.conditions
+            .retain(|text| merged.iter().all(|it| !it.conditions.contains(text)));
+        merged.push(step);
+    }
+    merged
+}
+
+fn repair_command(assessment: &Assessment) -> Option<Command> {
+    let flags = match assessment.plan.automatic_steps().first()?.operation() {
+        // The journal has the flags of the run, which may not reach the other members.
+        Some((Operation::Resume { .. }, _)) | None => &assessment.observation.access.flags[..],
+        Some((_, flags)) => flags,
+    };
+    Some(Plugin::Replace.line_with("repair", flags).into())
+}
+
+/// Removes the commands of a step that `repair` runs.
+fn leave_to_repair(step: &mut Step) {
+    if let Some((Operation::CompareFiles, _)) = step.operation() {
+        COMPARE_FILES.clone_into(&mut step.remedy.text);
+        step.members.clear();
+    }
+    step.remedy.commands.clear();
+}
