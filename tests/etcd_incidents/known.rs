@@ -174,6 +174,26 @@ fn a_choice_lists_the_writes_of_a_third_member() {
 }
 
 #[test]
+fn an_answer_that_does_not_fit_changes_nothing() {
+    let site = Site::after("misfit", &[Write, Kill(2), DestroyMeta(2), Write]);
+    site.user
+        .expect_replace("repair --keep n3 --yes", 3, &["that the plan replaces"]);
+    assert_eq!(site.user.count("begun"), 0);
+}
+
+#[test]
+fn an_answer_does_not_hide_a_loss() {
+    let mut site = Site::after("shown", &[Write, Kill(2), Remove(2), RunAlone(2)]);
+    site.user
+        .expect_replace("repair --rejoin n3 --yes", 3, &["only n3 has them"]);
+    site.apply(Kill(0));
+    site.apply(Kill(1));
+    site.user
+        .expect_replace("repair --keep n1 --dry-run", 4, &["This loses"]);
+    assert_eq!(site.user.count("begun"), 0);
+}
+
+#[test]
 fn a_corrupt_member_is_replaced_after_compactions() {
     let site = assert_automatic(
         "compacted",
