@@ -5,6 +5,10 @@
 /// The scan ends after this many further `://`, so that a long list of URLs takes linear time.
 const MAX_SCHEMES: usize = 16;
 const LIST_SEPARATORS: [char; 5] = [',', ';', '|', '=', '?'];
+/// These are taken for a port even if an `@` follows. Any other number may be the start of a password.
+const COMMON_PORTS: [&str; 12] = [
+    "80", "443", "2379", "2380", "2381", "6443", "8080", "8443", "9090", "9200", "9345", "10250",
+];
 
 /// Returns the password of a value that is one whole address, with or without a scheme.
 fn password(address: &str) -> Option<&str> {
@@ -48,7 +52,7 @@ pub fn login(after_scheme: &str) -> Option<&str> {
     let may_have_password = authority.contains(':') && !authority.starts_with('[');
     let query = url
         .find('?')
-        .filter(|&at| at > authority.len() && !starts_with_password(url));
+        .filter(|&at| at > authority.len() && !may_start_with_password(url));
     let searched = if may_have_password {
         &url[..query.unwrap_or(url.len())]
     } else {
@@ -65,13 +69,15 @@ fn rest_of_url(text: &str) -> Option<&str> {
     let text = &text[..text.len() - rests.nth(MAX_SCHEMES + 1).map_or(0, str::len)];
     let at = text.find('@')?;
     // A password can have spaces. A sentence after an address is recognized by the colon that follows it.
-    if let Some((first, rest)) = text[..at].split_once(char::is_whitespace)
-        && (!starts_with_password(first)
-            || first.ends_with(':')
-            || text[..at].contains('\n')
-            || rest.contains("://"))
-    {
-        return None;
+    if let Some((first, rest)) = text[..at].split_once(char::is_whitespace) {
+        let is_password = starts_with_password(first) && !first.ends_with(':');
+        let is_in_doubt = may_start_with_password(first)
+            && first.matches(':').count() == 1
+            && !text[..at].contains('"')
+            && !rest.contains(':');
+        if !(is_password || is_in_doubt) || text[..at].contains('\n') || rest.contains("://") {
+            return None;
+        }
     }
     let word = &text[..text[at..]
         .find(char::is_whitespace)
@@ -101,6 +107,16 @@ fn starts_with_password(word: &str) -> bool {
     })
 }
 
+/// Like [`starts_with_password`], but also true if what looks like a port follows a name that may be a user's.
+fn may_start_with_password(word: &str) -> bool {
+    let Some((name, rest)) = word.split_once(':') else {
+        return false;
+    };
+    let number = rest.split(|c: char| !c.is_alphanumeric()).next();
+    let is_host = name == "localhost" || name.contains(['.', '/', '"', '[']);
+    starts_with_password(word) || !is_host && !COMMON_PORTS.contains(&number.unwrap_or_default())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -110,6 +126,9 @@ mod tests {
         for password in [
             "a b  c",
             "12/b",
+            "12 ab",
+            "12/a?b",
+            " ab",
             "a@b/c",
             "a://b",
             "//b",
@@ -143,6 +162,9 @@ mod tests {
         for address in [
             "host",
             "host:2379",
+            "host:2379/path?a=b",
+            "10.0.0.1:12379",
+            "localhost:12379/path?a=b",
             "[::1]:2379",
             "host:2379/path",
             "/run/etcd",
