@@ -197,6 +197,30 @@ fn the_alert_rules_pass_their_tests() {
 }
 
 #[test]
+fn a_settings_file_is_not_used_for_another_cluster_with_the_same_context_name() {
+    let cluster = cluster_without(0);
+    let [mut first, mut second] = [(); 2].map(|()| Workstation::new().unwrap());
+    first.add_cluster("default", &cluster.settings()).unwrap();
+    second.add_cluster("default", &json!({})).unwrap();
+    health(&first, &["--context=default"]).assert_exit(0, &[]);
+
+    let other = format!("--kubeconfig={}", second.path(".kube/config").display());
+    let refused = health(&first, &["--context=default", &other]);
+    refused.assert_exit(
+        2,
+        &["was used for the cluster at", "rename-context default"],
+    );
+    health(&first, &["--context=default"]).assert_exit(0, &[]);
+
+    let forget = refused
+        .stderr
+        .lines()
+        .find(|it| it.trim().starts_with("rm "));
+    Output::of(first.command("sh").args(["-c", forget.unwrap()])).assert_exit(0, &[]);
+    health(&first, &["--context=default", &other]).assert_exit(0, &[]);
+}
+
+#[test]
 fn one_cluster_is_never_reported_under_another_name() {
     let mut workstation = Workstation::new().unwrap();
     assert_eq!(health(&workstation, &["--all-contexts"]).code, Some(2));

@@ -51,15 +51,24 @@ pub struct CurrentContext {
     /// Identifies the cluster, and contains no secret. The name and address are not enough: every
     /// kubeadm cluster is `kubernetes-admin@kubernetes`, and many use `https://10.0.0.1:6443`.
     pub fingerprint: String,
+    /// The API server's host and port.
+    pub server: String,
+    /// The fingerprint of the CA that the API server is checked against.
+    pub ca: Option<String>,
 }
 
 /// Returns the selected context without using the network, or `None` if there is no kubeconfig. It
 /// fails if the requested context does not exist.
 pub fn current_context(options: &KubeOptions) -> Result<Option<CurrentContext>, KubeError> {
     let resolved = ResolvedContext::read(options)?;
-    Ok(resolved.map(|resolved| CurrentContext {
-        fingerprint: resolved.fingerprint(),
-        name: resolved.name,
+    Ok(resolved.map(|resolved| {
+        let ca = resolved.ca_fingerprint();
+        CurrentContext {
+            fingerprint: resolved.fingerprint(ca.as_ref()),
+            server: resolved.server().unwrap_or_default(),
+            ca,
+            name: resolved.name,
+        }
     }))
 }
 
@@ -125,15 +134,24 @@ impl ResolvedContext {
         }))
     }
 
-    /// Hashes the context's name, server, proxy and CA. See [`CurrentContext::fingerprint`].
-    fn fingerprint(&self) -> String {
+    /// Leaves out a login in the address.
+    fn server(&self) -> Option<String> {
+        let address: http::Uri = self.cluster.server.as_ref()?.parse().ok()?;
+        Some(address.authority()?.as_str().rsplit('@').next()?.to_owned())
+    }
+
+    fn ca_fingerprint(&self) -> Option<String> {
         // This conversion loads the CA, whether it is inline or in a file.
         let info = ExecAuthCluster::try_from(&self.cluster).ok();
         let tls = TlsMaterial {
             ca: info.and_then(|info| ca_pem(info, &self.files)),
             ..TlsMaterial::default()
         };
-        let ca = tls.ca_fingerprint();
+        tls.ca_fingerprint()
+    }
+
+    /// Hashes the context's name, server, proxy and CA. See [`CurrentContext::fingerprint`].
+    fn fingerprint(&self, ca: Option<&String>) -> String {
         let cluster = &self.cluster;
         let parts = [
             Some(&self.name),
@@ -141,7 +159,7 @@ impl ResolvedContext {
             cluster.tls_server_name.as_ref(),
             // Behind another proxy, the same private address is another server.
             cluster.proxy_url.as_ref(),
-            ca.as_ref(),
+            ca,
         ];
         fingerprint(&parts.map(|part| part.map(String::as_bytes).unwrap_or_default()))
     }

@@ -170,8 +170,22 @@ impl TopologyCache {
             .collect()
     }
 
-    /// Saves the observed topology if `keys` has a context or a CA. Callers may ignore a write error.
-    pub fn save(&self, observation: &Observation, keys: &CacheKeys) -> std::io::Result<()> {
+    /// Updates the user's cache, unless the observed list may mislead a later command.
+    pub fn remember(observation: &Observation, keys: &CacheKeys) {
+        // Cache only a member list that a quorum confirmed, and not the incomplete list during a recovery. Keep
+        // the cached list if a smaller cluster, possibly created by mistake, now answers at its addresses.
+        if observation.has_current_list()
+            && observation.unfinished_recovery().is_none()
+            && observation.access.replaced_cluster_note().is_none()
+            && let Some(cache) = Self::in_home()
+        {
+            // No command needs the cache to succeed.
+            let _ = cache.save(observation, keys);
+        }
+    }
+
+    /// Saves the observed topology if `keys` has a context or a CA.
+    fn save(&self, observation: &Observation, keys: &CacheKeys) -> std::io::Result<()> {
         let Some(cluster_id) = observation.cluster_id else {
             return Ok(());
         };
@@ -248,6 +262,8 @@ mod tests {
         CurrentContext {
             name: "kubernetes-admin@kubernetes".to_owned(),
             fingerprint: site.to_owned(),
+            server: String::new(),
+            ca: None,
         }
     }
 

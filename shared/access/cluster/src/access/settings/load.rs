@@ -7,7 +7,7 @@ use std::time::Duration;
 use base::error::ShownError;
 use kubernetes::{KubeOptions, current_context};
 
-use super::{ContextFile, Environment, Settings, targets_kube_context};
+use super::{ContextFile, Environment, Origin, Settings, context_owner, targets_kube_context};
 use crate::access::args::AccessArgs;
 
 /// How long to wait for a slow API server if the nodes are not cached. kubectl's default is no limit.
@@ -51,5 +51,29 @@ pub fn settings(args: &AccessArgs) -> Result<Settings, ShownError> {
         !args.kube.selection().is_hosted()
             || it.ssh.is_empty() && it.docker_hosts.is_empty() && it.endpoints.is_empty()
     });
-    Settings::merge(args, &environment, file.as_ref())
+    let settings = Settings::merge(args, &environment, file.as_ref())?;
+    if let Some(context) = &context
+        && let Some(path) = ContextFile::path(&context.name)
+    {
+        context_owner::check(&path, &addresses_from_file(args, &settings), context)?;
+    }
+    Ok(settings)
+}
+
+/// The settings file's addresses, if they select the cluster. A pattern stands for the context's own nodes.
+fn addresses_from_file(args: &AccessArgs, settings: &Settings) -> Vec<String> {
+    let mut addresses = Vec::new();
+    if !args.ssh.is_empty() || settings.endpoints_origin == Origin::Flag {
+        return addresses;
+    }
+    if settings.endpoints_origin == Origin::ContextFile {
+        addresses.extend_from_slice(&settings.endpoints);
+    }
+    let destinations = settings.ssh.iter().filter(|it| !it.is_pattern());
+    addresses.extend(destinations.map(ToString::to_string));
+    if settings.docker_origin == Origin::ContextFile {
+        let engines = settings.docker_hosts.iter().filter(|it| !it.is_pattern());
+        addresses.extend(engines.map(ToString::to_string));
+    }
+    addresses
 }

@@ -3,6 +3,7 @@
 //! Merges the access flags with the environment and the context's settings file.
 
 mod context_file;
+mod context_owner;
 pub mod disposable;
 pub mod endpoints;
 mod environment;

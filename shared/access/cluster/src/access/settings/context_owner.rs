@@ -1,0 +1,134 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Remembers the cluster for which a settings file is used.
+//!
+//! The file is named after the context, and kubeadm, k3s and RKE2 give every cluster the same context name.
+//! The addresses in one cluster's file would therefore also receive the commands for another cluster.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use base::error::ShownError;
+use base::shell::quote;
+use etcetera::BaseStrategy as _;
+use kubernetes::CurrentContext;
+use serde::{Deserialize, Serialize};
+
+const SCHEMA: &str = "kubectl-etcd/settings-owner/v1";
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Owner {
+    schema: String,
+    /// The fingerprint of the file's addresses. Other addresses may be meant for another cluster.
+    addresses: String,
+    server: String,
+    ca: Option<String>,
+}
+
+/// Fails if these `addresses` of `file` were last used for another cluster.
+pub(super) fn check(
+    file: &Path,
+    addresses: &[String],
+    context: &CurrentContext,
+) -> Result<(), ShownError> {
+    match record_path(file) {
+        Some(record) if !addresses.is_empty() => check_record(&record, file, addresses, context),
+        _ => Ok(()),
+    }
+}
+
+fn record_path(file: &Path) -> Option<PathBuf> {
+    let cache = etcetera::choose_base_strategy().ok()?.cache_dir();
+    let record = cache.join("kubectl-etcd/contexts").join(file.file_name()?);
+    Some(record.with_extension("json"))
+}
+
+fn check_record(
+    record: &Path,
+    file: &Path,
+    addresses: &[String],
+    context: &CurrentContext,
+) -> Result<(), ShownError> {
+    let current = Owner {
+        schema: SCHEMA.to_owned(),
+        addresses: net::fingerprint(&Vec::from_iter(addresses.iter().map(String::as_bytes))),
+        server: context.server.clone(),
+        ca: context.ca.clone(),
+    };
+    let stored = fs::read(record).unwrap_or_default();
+    if let Ok(earlier) = serde_json::from_slice::<Owner>(&stored) {
+        // One cluster can get a new CA, and an operator can switch to another of its API servers.
+        let is_other_cluster = earlier.server != current.server && earlier.ca != current.ca;
+        if is_other_cluster && earlier.addresses == current.addresses {
+            return Err(other_cluster_error(record, file, &earlier, context));
+        }
+        if earlier == current {
+            return Ok(());
+        }
+    }
+    // A read-only home directory must not stop a repair.
+    if let (Some(directory), Ok(text)) = (record.parent(), serde_json::to_vec_pretty(&current)) {
+        let _ = fs::create_dir_all(directory).and_then(|()| fs::write(record, text));
+    }
+    Ok(())
+}
+
+fn other_cluster_error(
+    record: &Path,
+    file: &Path,
+    earlier: &Owner,
+    context: &CurrentContext,
+) -> ShownError {
+    ShownError::usage(format!(
+        "the settings file {file:?} was used for the cluster at {}, but the context {:?} now leads to {}",
+        earlier.server, context.name, context.server
+    ))
+    .caused_by("the API server's address and CA both differ, so the file's addresses may be another cluster's")
+    .with_hint(format!(
+        "If these are two clusters, give this context a name of its own:\n  kubectl config rename-context {} NEW_NAME",
+        quote(&context.name)
+    ))
+    .with_hint(format!(
+        "If the file does describe this cluster, forget the earlier one:\n  rm {}",
+        quote(&record.to_string_lossy())
+    ))
+    .with_id("settings-ambiguous")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(record: &Path, address: &str, server: &str, ca: &str) -> Result<(), ShownError> {
+        let context = CurrentContext {
+            name: "default".to_owned(),
+            fingerprint: String::new(),
+            server: server.to_owned(),
+            ca: Some(ca.to_owned()),
+        };
+        let file = Path::new("default.yaml");
+        check_record(record, file, &[address.to_owned()], &context)
+    }
+
+    #[test]
+    fn the_addresses_of_one_cluster_are_not_used_for_another() {
+        let directory = tempfile::tempdir().unwrap();
+        let record = &directory.path().join("contexts/default.json");
+        check(record, "n1", "a:6443", "A").unwrap();
+        for _ in 0..2 {
+            let error = check(record, "n1", "b:6443", "B").unwrap_err();
+            assert!(error.message().contains("at a:6443"), "{error:?}");
+        }
+        check(record, "n1", "a2:6443", "A").unwrap();
+        check(record, "n1", "a2:6443", "renewed").unwrap();
+        check(record, "edited", "b:6443", "B").unwrap();
+    }
+
+    #[test]
+    fn the_first_format_is_read() {
+        let stored =
+            include_str!("../../../../../../tests/fixtures/format-settings-owner/prod.json");
+        let owner: Owner = serde_json::from_str(stored).unwrap();
+        assert_eq!((&*owner.schema, &*owner.server), (SCHEMA, "10.0.0.1:6443"));
+    }
+}
