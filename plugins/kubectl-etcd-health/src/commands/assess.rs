@@ -72,16 +72,7 @@ pub async fn assess_cluster(
             None => recheck::combine(&observation, second_observation),
         };
     }
-    // Cache only a member list that a quorum confirmed, and not the incomplete list during a recovery. Keep
-    // the cached list if a smaller cluster, possibly created by mistake, now answers at its addresses.
-    if observation.has_current_list()
-        && observation.unfinished_recovery().is_none()
-        && observation.access.replaced_cluster_note().is_none()
-        && let Some(cache) = TopologyCache::in_home()
-    {
-        // Ignore a failure, because this assessment does not need the cache.
-        let _ = cache.save(&observation, &cache_keys);
-    }
+    TopologyCache::remember(&observation, &cache_keys);
     observation.unfinished_runs = engine::journal::unfinished_runs(&observation);
     // The other formats have promised the URL.
     if matches!(args.output, OutputFormat::Table | OutputFormat::Wide) {

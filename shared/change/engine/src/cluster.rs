@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use base::error::ShownError;
 use base::retry::{RETRY_PAUSE, Retry};
 use cluster::access::api::etcdctl::PodEtcdctl;
-use cluster::access::{Access, CacheKeys, ExpectedCluster, Settings, SilentHosts};
+use cluster::access::{Access, CacheKeys, ExpectedCluster, Settings, SilentHosts, TopologyCache};
 use cluster::observe::{ObserveOptions, observe};
 use diagnosis::view::ClusterView;
 use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError, StreamFactory};
@@ -122,6 +122,15 @@ impl Cluster {
         let discovery = self.discovery.borrow();
         let tls = &discovery.as_ref()?.tls;
         tls.ca.as_ref().and_then(|_| net::server_verifier(tls).ok())
+    }
+
+    /// Stores the members for the commands that find them while the API server is down.
+    pub fn remember(&self, observation: &Observation) {
+        if let Some(discovery) = &*self.discovery.borrow()
+            && self.settings.disposable.is_none()
+        {
+            TopologyCache::remember(observation, &discovery.cache_keys);
+        }
     }
 
     /// See [`Observation::site`].

@@ -67,7 +67,6 @@ impl Recovery {
             saved = builder.save_and_remove_scratch() => saved?,
             never = end_api_server_backoff => match never {},
         }
-        // Observing updates the cached member list, so later checks expect the new cluster.
         self.observe_new_cluster().await?;
         self.members[self.record.first].record.has_joined = true;
         Ok(())
@@ -266,6 +265,17 @@ impl Recovery {
                 .wait_ready(member_manager::WaitFor::Node, &self.context.stop)
         });
         join_all(waits).await.into_iter().flatten().collect()
+    }
+
+    /// Updates the member cache, which would otherwise lead to the old cluster's machines in the next outage.
+    pub(crate) async fn remember_new_cluster(&self) -> Result<(), ShownError> {
+        let seed = self.endpoint_of(self.joined_member().unwrap_or(self.first_member()))?;
+        let cluster = self.context.cluster.clone_without_discovery();
+        let observation = cluster.observe_at(vec![seed]).await?;
+        if observation.cluster_id == self.record.new_cluster {
+            cluster.remember(&observation);
+        }
+        Ok(())
     }
 
     async fn observe_new_cluster(&self) -> Result<(Cluster, Observation), ShownError> {
