@@ -7,6 +7,7 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
+mod afterwards;
 mod crashes;
 mod lost_pages;
 mod mistakes;

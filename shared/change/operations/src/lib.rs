@@ -19,6 +19,7 @@ pub mod remove;
 pub mod repair;
 pub mod replace;
 pub mod restart;
+mod restart_policy;
 #[cfg(test)]
 mod simulation;
 mod steps;

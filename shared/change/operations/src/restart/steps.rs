@@ -7,13 +7,15 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use diagnosis::view::{ClusterView, Target};
 use engine::{Failure, Step, StepId, StepText, refuse};
-
 use member_manager::view::RuntimeState;
+use member_manager::{MemberDefinition, MemberManager};
+use model::{ProcessKind, ProcessState};
 use planner::{Refusal, RefusalId};
 
 use super::operation::{Restart, is_running};
 use super::wait::{ApiServerBefore, CrashWatch, wait_for_api_server};
 use crate::nodes::check_other_locks;
+use crate::restart_policy::definition_before_stop;
 use crate::steps::{ClusterOperation as _, MoveLeader};
 
 /// An older observation is repeated before a start, because the user may have been slow to confirm.
@@ -94,7 +96,10 @@ impl Step<Restart> for Start {
         restart.context.check_before_change().await?;
         restart.checked_at = None;
         restart.revision = revision_of(&restart.view(), &self.target);
-        node.manager.restart().await?;
+        match definition_with_lost_policy(restart, &self.target, &*node.manager).await? {
+            Some(saved) => node.manager.start(&saved).await?,
+            None => node.manager.restart().await?,
+        }
         if let Some(comparison) = &mut restart.comparison {
             comparison.missing_votes = comparison.missing_votes.saturating_sub(1);
         }
@@ -282,4 +287,26 @@ impl Restart {
         })
         .await
     }
+}
+
+/// The saved definition of a stopped container whose restart policy an abandoned run has disabled.
+async fn definition_with_lost_policy(
+    restart: &Restart,
+    target: &Target,
+    node: &dyn MemberManager,
+) -> Result<Option<MemberDefinition>, Failure> {
+    let view = restart.view();
+    if let Some(process) = view
+        .member_of(target)
+        .and_then(|it| it.observed.process.as_ref())
+        && process.kind == ProcessKind::DockerContainer
+        && process.state == ProcessState::Exited
+        && !node.observe().await?.restarts_by_itself
+    {
+        return Ok(definition_before_stop(
+            &restart.context,
+            process.id.as_deref(),
+        )?);
+    }
+    Ok(None)
 }

@@ -7,11 +7,11 @@ use std::rc::Rc;
 
 use async_trait::async_trait;
 use diagnosis::view::MemberView;
-use engine::journal::{Event, Outcome, Run, load_definition, load_runs};
+use engine::journal::Event;
 use engine::lock::KEY;
 use engine::{Failure, Step, StepId, StepText};
 use jiff::{SignedDuration, Timestamp};
-use member_manager::{MemberDefinition, MemberManager, NodeStep};
+use member_manager::{MemberManager, NodeStep};
 use model::MemberId;
 
 use super::{ClusterOperation, MemberOperation};
@@ -177,22 +177,14 @@ impl<O: MemberOperation> Step<O> for Save {
     }
 
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
-        let (context, run) = (operation.context(), operation.context().run());
+        let context = operation.context();
         context.check_before_change().await?;
         let mut definition = self.node.definition(&operation.join_settings()).await?;
         let member = operation.candidate().member().cloned();
         // "Displaced" data was deleted or moved while etcd had it open.
         definition.had_displaced_data = member.is_some_and(|m| m.displaced_database().is_some());
         definition.data_fingerprint = operation.node_view().data.fingerprint;
-        // An earlier run may have stopped the member and disabled its restarts. Save the original policy.
-        if !definition.was_running && !operation.node_view().restarts_by_itself {
-            let runs = load_runs(&context.options.runs_dir)?;
-            let is_same = |other: &&Run| other.member == run.member && other.cluster == run.cluster;
-            if let Some(earlier) = definition_before_stop(runs.iter().filter(is_same)) {
-                definition.restart_policy = earlier.restart_policy;
-                definition.restart_maximum = earlier.restart_maximum;
-            }
-        }
+        crate::restart_policy::inherit(context, operation.node_view(), &mut definition)?;
         context.journal()?.save_definition(&definition)?;
         if let Some(record) = operation.node_record(&definition) {
             context.allow_full_disk(self.node.write_record(&record).await)?;
@@ -200,57 +192,5 @@ impl<O: MemberOperation> Step<O> for Save {
         context.write_event(Event::saved(&definition))?;
         operation.set_definition(definition);
         Ok(())
-    }
-}
-
-/// The configuration that the latest operation on a member saved, if it left the member stopped.
-/// Only that copy has the original restart policy. `runs` are those operations, the newest first.
-fn definition_before_stop<'a>(runs: impl Iterator<Item = &'a Run>) -> Option<MemberDefinition> {
-    // A run that was refused early has saved nothing and changed nothing.
-    let mut saved = runs.filter_map(|run| Some((run, load_definition(&run.folder).ok()??)));
-    let (last, definition) = saved.next()?;
-    let leaves_it_stopped = [
-        Outcome::ClosedIncomplete,
-        Outcome::Removed,
-        Outcome::Abandoned,
-    ];
-    leaves_it_stopped
-        .contains(&last.outcome?)
-        .then_some(definition)
-}
-
-#[cfg(test)]
-mod tests {
-    use engine::journal::Journal;
-
-    use super::*;
-
-    #[test]
-    fn a_member_that_a_rollback_left_stopped_gets_its_restart_policy_back() {
-        let runs = tempfile::tempdir().unwrap();
-        let run = |name: &str, policy: Option<&str>, outcome| {
-            let journal = Journal::open(runs.path(), name).unwrap();
-            if let Some(policy) = policy {
-                let definition = MemberDefinition {
-                    restart_policy: policy.to_owned(),
-                    ..MemberDefinition::default()
-                };
-                journal.save_definition(&definition).unwrap();
-            }
-            Run {
-                folder: journal.directory().to_owned(),
-                outcome,
-                ..Run::default()
-            }
-        };
-        let now = run("now", None, None);
-        let refused = run("refused", None, Some(Outcome::Refused));
-        let withdrawn = run("withdrawn", Some("always"), Some(Outcome::ClosedIncomplete));
-        let replaced = run("replaced", Some("on-failure"), Some(Outcome::Replaced));
-        let policy =
-            |runs: &[&Run]| Some(definition_before_stop(runs.iter().copied())?.restart_policy);
-        let all = [&now, &refused, &withdrawn, &replaced];
-        assert_eq!(policy(&all).as_deref(), Some("always"));
-        assert_eq!(policy(&[&now, &replaced, &withdrawn]), None);
     }
 }

@@ -79,6 +79,7 @@ impl Recovery {
                 definition.had_displaced_data =
                     member.is_some_and(|m| m.displaced_database().is_some());
                 definition.data_fingerprint = node.view.data.fingerprint;
+                crate::restart_policy::inherit(&self.context, &node.view, &mut definition)?;
                 self.inherit_restart_policy(&self.members[position], &mut definition);
                 journal.save_definition(&definition)?;
             }
@@ -265,6 +266,8 @@ impl Recovery {
         for (_, node) in self.locked_nodes() {
             node.manager.release().await?;
         }
+        // The recovery is complete without the cache.
+        let _ = self.remember_new_cluster().await;
         Ok(())
     }
 
