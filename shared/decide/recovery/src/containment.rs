@@ -45,6 +45,8 @@ pub struct Circumstances {
     pub kept_is_backup: bool,
     /// Whether a leader and one follower are a quorum.
     pub two_are_a_quorum: bool,
+    /// Whether `sign` already accounts for the cluster's member list. Otherwise the kept database's is used.
+    pub is_list_checked: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -305,6 +307,19 @@ fn joined_at(member: &Facts, kept: &Facts) -> u64 {
     join.map_or(0, |change| change.position.index)
 }
 
+/// Whether the kept database has removed the member, and all but one of its peers. A forced start does that, and
+/// the database records it even after the logs were purged.
+fn is_left_out(member: &Facts, kept: &Facts) -> bool {
+    let Some(own) = member.log_identity.map(|it| format!("{:x}", it.member_id)) else {
+        return false;
+    };
+    let is_listed = |id: &str| kept.identity.members.iter().any(|it| it.id == id);
+    let peers = member.identity.members.iter();
+    kept.identity.removed_members.contains(&own)
+        && !is_listed(&own)
+        && peers.filter(|peer| is_listed(&peer.id)).count() < 2
+}
+
 fn find_sign(
     member: &Facts,
     overlap: &Overlap,
@@ -338,6 +353,10 @@ fn find_sign(
             Sign::OtherCluster,
         ),
         (is_ahead, Sign::OlderCopy),
+        (
+            !circumstances.is_list_checked && common == 0 && is_left_out(member, kept),
+            Sign::Unlisted,
+        ),
     ];
     signs
         .into_iter()

@@ -94,7 +94,7 @@ fn recent_records(path: &Path, files: &FilesReport) -> Option<RecentRecords> {
     if database.verdict > Verdict::Warning {
         return None;
     }
-    RecentRecords::read(&FileSource::open(path).ok()?, database.state.as_ref()?.txid)
+    RecentRecords::read(&FileSource::open(path).ok()?, database.state.as_ref()?)
 }
 
 impl From<&DbReport> for DatabaseSummary {

@@ -285,6 +285,7 @@ impl Subject<'_> {
             kept_may_lag: follows && self.depth() == Depth::Recent,
             kept_is_backup: false,
             two_are_a_quorum: self.view.quorum.voters == 3,
+            is_list_checked: true,
         };
         // An ordinary replacement has its snapshot instead, and adds no container to a healthy pod.
         let may_use_pod = self.view.observation.stateful_set().is_some()

@@ -312,3 +312,46 @@ fn a_replay_on_a_backup_needs_consent_if_the_two_could_not_be_compared() {
     let result = judge_skipped_entries(Err("the connection was lost"));
     assert!(result.unwrap().needs_consent());
 }
+
+#[test]
+fn a_member_that_a_forced_start_left_behind_needs_consent_after_the_logs_were_purged() {
+    let random = &mut Rng::with_seed(1);
+    let (old, later) = (writes(random, "old", 60), writes(random, "later", 400));
+    let history = [old.clone(), later].concat();
+    let members = |ids: &[&str]| {
+        let member =
+            |id| etcd_files::Member::parse(format!(r#"{{"id":{id}}}"#).as_bytes()).unwrap();
+        Vec::from_iter(ids.iter().map(member))
+    };
+    let mut left = read(Some(database(&old, 0)), Some(log(&old, 20)));
+    left.facts.identity.members = members(&["1", "2", "3"]);
+    for (listed, removed, is_forced) in [
+        (&["2", "4", "5"][..], &["1", "3"][..], true),
+        (&["2", "3"], &["1"], false),
+        (&["1", "2", "3"], &[], false),
+    ] {
+        let mut kept = read(Some(database(&history, 450)), Some(log(&history, 450)));
+        kept.facts.identity.members = members(listed);
+        kept.facts.identity.removed_members =
+            Vec::from_iter(removed.iter().map(|&it| it.to_owned()));
+        let result = containment(&left, &kept);
+        assert_eq!(result.needs_consent(), is_forced, "{result:?}");
+    }
+}
+
+#[test]
+fn a_database_beside_the_log_of_another_history_is_reported() {
+    let random = &mut Rng::with_seed(1);
+    let (ours, theirs) = (writes(random, "ours", 20), writes(random, "theirs", 30));
+    let limits = |logged: &[Write]| {
+        read(Some(database(&ours, 0)), Some(log(logged, 0)))
+            .facts
+            .limits()
+    };
+    assert_eq!(limits(&ours), [""; 0]);
+    assert_eq!(limits(&[ours.clone(), theirs.clone()].concat()), [""; 0]);
+    assert_eq!(
+        limits(&theirs),
+        ["its database and its write-ahead log may not belong together"]
+    );
+}

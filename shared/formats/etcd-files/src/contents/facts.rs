@@ -56,6 +56,8 @@ pub struct Facts {
     pub has_unread_end: bool,
     /// Whether the log has the request that wrote the database's newest value, or has no request that could.
     pub is_database_from_log: bool,
+    /// Whether a whole database and the log come from different clusters or histories, as far as they show.
+    pub has_unrelated_log: bool,
     /// Whether the effect of every entry in the log is known.
     pub is_replay_exact: bool,
 }
@@ -68,6 +70,23 @@ impl Facts {
     /// Whether the log ends before the database. etcd would then skip the leader's entries in between.
     pub fn is_database_ahead_of_log(&self) -> bool {
         self.log != Condition::Absent && self.applied_index() > self.last_index
+    }
+
+    /// Whether the database lists members, but neither it nor the log knows the one that wrote the log.
+    pub(super) fn is_log_of_stranger(&self) -> bool {
+        let Some(owner) = self.log_identity.map(|it| it.member_id) else {
+            return false;
+        };
+        let (id, members) = (format!("{owner:x}"), &self.identity.members);
+        // A new member's log adds that member after the entries that its database has applied.
+        let mut unapplied = self
+            .member_changes
+            .iter()
+            .filter(|it| it.position.index > self.applied_index());
+        !members.is_empty()
+            && members.iter().all(|it| it.id != id)
+            && !self.identity.removed_members.contains(&id)
+            && !unapplied.any(|it| it.member_id == owner)
     }
 
     /// The index of the last entry that `--force-new-cluster` wrote.
@@ -97,6 +116,9 @@ impl Facts {
         }
         if self.has_received_database {
             limits.push("its newer .snap.db file was not read");
+        }
+        if self.has_unrelated_log {
+            limits.push("its database and its write-ahead log may not belong together");
         }
         if limits.is_empty() && !self.is_replay_exact {
             limits.push("the effect of some requests in its write-ahead log is unknown");

@@ -113,11 +113,13 @@ impl Contents {
         let is_continued = facts.database == Condition::Whole
             && (facts.is_database_from_log || is_log_in_database())
             && has_no_gap_after(applied);
+        let has_whole_history = facts.beginning == Beginning::Empty && has_no_gap_after(0);
+        facts.has_unrelated_log = facts.database == Condition::Whole
+            && facts.log == Condition::Whole
+            && (has_whole_history && !is_continued || facts.is_log_of_stranger());
         let replay = if is_continued {
             Replay::default().run(&stored, facts.revision, log.after(applied), commit)
-        } else if (facts.beginning == Beginning::Empty && has_no_gap_after(0))
-            || facts.log == Condition::Absent
-        {
+        } else if has_whole_history || facts.log == Condition::Absent {
             Replay::default().run(&Records::default(), 1, &log.entries, commit)
         } else {
             Replay::guessing().run(&Records::default(), 1, &log.entries, commit)

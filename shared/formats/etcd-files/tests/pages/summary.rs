@@ -87,7 +87,9 @@ fn databases_are_compared_at_the_revisions_that_both_have() {
     for (behind, ahead) in [(3, 4), (500, 900), (21_000, 40_000)] {
         let ahead = records(ahead, None);
         assert!(!records(behind, None).conflict_with(&ahead));
-        let differing = records(behind, Some(behind));
-        assert!(differing.conflict_with(&ahead) && ahead.conflict_with(&differing));
+        for changed in [2, behind] {
+            let differing = records(behind, Some(changed));
+            assert!(differing.conflict_with(&ahead) && ahead.conflict_with(&differing));
+        }
     }
 }
