@@ -32,6 +32,29 @@ fn a_corrupt_and_a_stopped_member() {
 }
 
 #[test]
+fn a_member_with_the_newer_database_of_a_peer_is_replaced_and_not_started() {
+    let site = Site::new("repair-exchanged", 3, &[(2, Stopped)]);
+    for number in 0..5 {
+        site.lab
+            .etcdctl(0)
+            .call(["put", "later", &number.to_string()]);
+    }
+    let database = site
+        .lab
+        .node(2)
+        .host_path(site.lab.style(2).data_dir())
+        .join("member/snap/db");
+    let snapshot = site.user.file("snapshot.db");
+    site.lab
+        .etcdctl(0)
+        .call(["snapshot", "save", snapshot.to_str().unwrap()]);
+    std::fs::write(database, std::fs::read(snapshot).unwrap()).unwrap();
+    site.wait_for_plan(&["node"]);
+    assert_eq!(site.repair().0, 0);
+    site.assert_whole(ALL);
+}
+
+#[test]
 fn an_alarm_and_a_corrupt_member() {
     cures("repair-corrupt", [NoSpace, Corrupt], &["node", "defrag"]);
 }

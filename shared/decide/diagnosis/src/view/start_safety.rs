@@ -45,18 +45,7 @@ impl ClusterView<'_> {
                 "its log reports damaged or missing data".to_owned(),
             )
         });
-        let in_database = member
-            .storage()
-            .filter(|it| {
-                member.is_down() && it.raft.as_ref().is_some_and(|it| it.is_database_damaged)
-            })
-            .and_then(|it| {
-                found(
-                    Hazard::Damaged,
-                    it,
-                    "has a database without a valid meta page",
-                )
-            });
+        let in_database = member.damage_in_files(is_intact);
         if let Some((hazard, evidence)) = in_data
             .or_else(|| self.hazard_in_setup(member))
             .or(in_log)
@@ -311,6 +300,20 @@ fn found(hazard: Hazard, storage: &StorageFacts, fact: &str) -> Found {
 }
 
 impl MemberView<'_> {
+    /// `is_intact` is the result of a comparison, which has read the whole log.
+    fn damage_in_files(&self, is_intact: bool) -> Found {
+        let storage = self.storage().filter(|_| self.is_down())?;
+        let raft = storage.raft.as_ref()?;
+        let fact = if raft.is_database_damaged {
+            "has a database without a valid meta page"
+        } else if raft.is_log_behind_database && !is_intact {
+            "has a write-ahead log that ends before its database"
+        } else {
+            return None;
+        };
+        found(Hazard::Damaged, storage, fact)
+    }
+
     fn has_checked_files(&self) -> bool {
         self.storage().is_some_and(|storage| {
             let has_database = storage.raft.as_ref().is_some_and(|it| it.is_database_read);

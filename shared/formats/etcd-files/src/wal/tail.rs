@@ -101,6 +101,8 @@ pub struct WalTail {
     pub removed_members: Vec<u64>,
     /// Whether these are all of the segment's records.
     pub is_whole_segment: bool,
+    /// Whether the database has applied entries past the end of the log. [`Self::settled`] sets this.
+    pub is_behind_database: bool,
     /// The entries that no later record here replaces, in order.
     entries: Vec<EntryId>,
     last_entry_index: Option<u64>,
@@ -142,10 +144,14 @@ impl WalTail {
     }
 
     /// Settles the last committed entry, and drops the others so that the summary is small. etcd does not
-    /// sync its log for a commit alone, so after a crash the database can show a later one.
+    /// sync its log for a commit alone, so after a crash the database can show a later one. `database` must
+    /// have been read before the log, which may grow meanwhile.
     #[must_use]
     pub fn settled(mut self, database: Option<&crate::DatabaseState>) -> Self {
         if let Some(crate::DatabaseState::Readable { applied_index, .. }) = database {
+            // After a snapshot from a leader, the commit index is past the last entry.
+            let end = self.last_entry_index.map(|it| it.max(self.commit_index));
+            self.is_behind_database = self.reaches_end && end.is_some_and(|it| it < *applied_index);
             self.commit_index = self.commit_index.max(*applied_index);
         }
         Self {

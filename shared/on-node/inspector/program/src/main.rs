@@ -108,11 +108,11 @@ fn run(command: &str, paths: &[PathBuf]) -> Result<(), Box<dyn Error>> {
             print(&sentences)
         }
         ("raft", [segment, database]) => {
-            let tail = finish(WalTail::read(segment.metadata()?.len(), |offset, bytes| {
-                read_range(segment, offset, bytes)
-            }));
             let database = finish(read_database_state(|offset, bytes| {
                 read_range(database, offset, bytes)
+            }));
+            let tail = finish(WalTail::read(segment.metadata()?.len(), |offset, bytes| {
+                read_range(segment, offset, bytes)
             }));
             print(&(tail.map(|tail| tail.settled(database.as_ref())), database))
         }

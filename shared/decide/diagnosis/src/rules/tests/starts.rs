@@ -28,6 +28,7 @@ pub(super) fn with_files(change: Change) -> Observation {
         removed_members: vec![MemberId(0xdead)],
         is_database_read: true,
         is_database_damaged: false,
+        is_log_behind_database: false,
         database_bytes: None,
         has_nospace_alarm: false,
         last_committed: None,
@@ -199,4 +200,12 @@ fn a_member_that_last_ran_alone_is_replaced_and_not_started() {
         set_log(member_mut(&mut observation, 3), &[&line]);
         assert_eq!(advice(observation) == [REPLACE_COMMAND], is_replaced);
     }
+}
+
+#[test]
+fn a_member_whose_log_ends_before_its_database_is_replaced_and_not_started() {
+    let observation = with_files(|raft, _| raft.is_log_behind_database = true);
+    let commands = findings(observation).remove(0).remedy.commands.concat();
+    assert!(commands.contains(" node etcd-n3"), "{commands}");
+    assert!(!commands.contains(" restart "), "{commands}");
 }

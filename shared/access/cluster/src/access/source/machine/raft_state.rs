@@ -34,13 +34,13 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
         None => {
             let segment_bytes = machine.metadata(&segment).await.ok()?.size_bytes;
             let read_segment = |offset, bytes| read_range(machine, &segment, offset, bytes);
-            tokio::join!(
-                WalTail::read(segment_bytes, read_segment),
-                read_database_state(|offset, bytes| read_range(machine, &database, offset, bytes)),
-            )
+            let read_database = |offset, bytes| read_range(machine, &database, offset, bytes);
+            let database = read_database_state(read_database).await;
+            let tail = WalTail::read(segment_bytes, read_segment).await;
+            (tail.map(|it| it.settled(database.as_ref())), database)
         }
     };
-    let tail = WalTail::settled(tail?, database.as_ref());
+    let tail: WalTail = tail?;
     // If a forced start was interrupted, its removals are only in the log.
     let mut removed_members = Vec::from_iter(tail.removed_members.iter().copied().map(MemberId));
     let (mut members, mut database_bytes, mut has_nospace_alarm) = (Vec::new(), None, false);
@@ -76,6 +76,7 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
         removed_members,
         is_database_read: matches!(database, Some(DatabaseState::Readable { .. })),
         is_database_damaged: database == Some(DatabaseState::Damaged),
+        is_log_behind_database: tail.is_behind_database,
         database_bytes,
         has_nospace_alarm,
         last_committed,
