@@ -175,6 +175,11 @@ fn the_site_and_the_snapshot_place_of_a_run_are_read() {
 }
 
 #[test]
+fn the_survivors_of_a_plan_are_read() {
+    parse_whole::<Entry>(&read(fixture("../format-site/survivors.jsonl")));
+}
+
+#[test]
 fn the_journal_of_a_resumed_stop_is_read() {
     let run = load_runs(&fixture("../format-stop")).unwrap().remove(0);
     for line in read(run.folder.join(JOURNAL_FILE)).lines() {

@@ -270,6 +270,7 @@ impl Context {
                 named: run.named,
                 cluster: run.cluster,
                 old_id: run.old_id,
+                survivors: run.survivors,
                 place: run.place,
                 site: self.cluster.site(),
                 stamp: run.stamp,

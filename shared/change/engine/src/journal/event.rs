@@ -35,6 +35,8 @@ pub enum Event {
         cluster: String,
         /// The member that the run acts on, if any.
         old_id: Option<MemberId>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        survivors: Vec<(MemberId, String)>,
         /// Where the member's process runs.
         place: String,
         #[serde(default, skip_serializing_if = "Option::is_none")]

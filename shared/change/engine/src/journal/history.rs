@@ -31,6 +31,9 @@ pub struct Run {
     pub cluster: String,
     /// The member that the run acts on, if any. In a replacement or removal, this is the one to remove.
     pub old_id: Option<MemberId>,
+    /// The ids and names of the other healthy voters, on which the plan of a replacement or removal relied.
+    #[serde(skip)]
+    pub survivors: Vec<(MemberId, String)>,
     /// Where the member's process runs, such as `container "etcd" on ssh://root@10.0.0.2`.
     pub place: String,
     /// See [`model::Observation::site`].
@@ -116,6 +119,7 @@ impl Run {
                 named,
                 cluster,
                 old_id,
+                survivors,
                 place,
                 site,
                 stamp,
@@ -141,6 +145,7 @@ impl Run {
                     named,
                     cluster,
                     old_id,
+                    survivors,
                     place,
                     site,
                     stamp,
@@ -291,6 +296,7 @@ mod tests {
             named: "n1".to_owned(),
             cluster: "c1".to_owned(),
             old_id: Some(MemberId(0xa1)),
+            survivors: Vec::new(),
             place: "container".to_owned(),
             site: None,
             stamp: "20261122T101530Z".to_owned(),

@@ -188,9 +188,13 @@ impl Removal {
             }
         }
         let (target, node) = (record.target.clone(), NodeView::default());
+        let state = TargetState::new(&context.cluster, observation, target, node).await;
+        if !context.has_begun() {
+            context.run_mut().survivors = state.planned_survivors.clone();
+        }
         Self {
             has_cluster_api,
-            state: TargetState::new(&context.cluster, observation, target, node).await,
+            state,
             snapshot_stamp: engine::stamp(jiff::Timestamp::now()),
             access: MachineAccess::Unreachable,
             definition: None,

@@ -249,6 +249,7 @@ impl Replacement {
             // which `unfinished_run` is set before the run begins.
             let is_rejoin = state.unfinished_run.is_some();
             run.old_id = state.id_to_remove().filter(|_| !is_rejoin);
+            run.survivors.clone_from(&state.planned_survivors);
         }
         let others = state.others();
         Self {

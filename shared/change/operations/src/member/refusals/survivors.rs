@@ -19,7 +19,7 @@ pub(super) fn check(state: &TargetState, options: &Options) -> Option<Refusal> {
     } else if !names.is_empty() {
         format!("no longer has {}", names.join(", "))
     } else if state.was_removed_by_others && view.quorum.voters == 1 {
-        // A resumed run does not know which voters its first plan relied on. If somebody else removed the
+        // The record on the node and older journals do not name the voters. If somebody else removed the
         // target and only one voter is left, that voter may have been forced.
         "now has only one voter".to_owned()
     } else {

@@ -56,6 +56,17 @@ fn a_planned_survivor_must_still_be_listed() {
 }
 
 #[test]
+fn a_resumed_run_needs_the_survivors_of_its_first_plan() {
+    let mut state = crash_loop_state();
+    state.continue_run(&engine::journal::Run {
+        old_id: state.id_to_remove(),
+        survivors: vec![(id(1), "listed".to_owned()), (id(9), "gone".to_owned())],
+        ..Default::default()
+    });
+    assert_eq!(refusal_ids(&state), [RefusalId::ListsDiffer]);
+}
+
+#[test]
 fn a_run_is_not_resumed_if_others_have_left_only_one_voter() {
     let mut state = crash_loop_state();
     state.was_removed_by_others = true;
