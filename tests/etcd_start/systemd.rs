@@ -53,6 +53,14 @@ const ROWS: &[Row] = &[
         ..ROW
     },
     Row {
+        name: "exec-condition",
+        finding: "unit-blocked",
+        inject: "edit $unit '/^ExecStart=/i ExecCondition=/bin/false'",
+        place: Some((UNIT, "/bin/false")),
+        undo: "restore $unit",
+        ..ROW
+    },
+    Row {
         name: "bad-setting",
         finding: "unit-invalid",
         inject: "edit $unit '/^ExecStart=/p'",

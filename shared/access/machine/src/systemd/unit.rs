@@ -156,11 +156,9 @@ impl Unit {
             .filter_map(|value| value.strip_prefix("{ path=")?.split(" ; ").next())
     }
 
-    /// The program of the `ExecStartPre=` command that failed at the last start, and its status.
-    pub fn failed_prestart(&self) -> Option<(&str, &str)> {
-        let mut commands = self
-            .programs("ExecStartPre")
-            .zip(self.values("ExecStartPre"));
+    /// The program of `property`, such as `ExecStartPre`, that failed at the last start, and its status.
+    pub fn failed_program(&self, property: &'static str) -> Option<(&str, &str)> {
+        let mut commands = self.programs(property).zip(self.values(property));
         commands.find_map(|(program, text)| {
             let (_, result) = text.rsplit_once(" ; ignore_errors=no ")?;
             let status = result

@@ -217,7 +217,12 @@ async fn last_attempt(
             );
         }
     }
-    if let Some((program, status)) = unit.failed_prestart() {
+    if let Some((program, status)) = unit.failed_program("ExecCondition") {
+        let message = format!("{program:?} ended with status {status}, so the start was skipped");
+        let found = Break::new(StartFault::UnitBlocked, SOURCE, message);
+        return Some(found.at(files.setting("ExecCondition", "ExecCondition", program)));
+    }
+    if let Some((program, status)) = unit.failed_program("ExecStartPre") {
         let found = Break::new(
             StartFault::UnitPrestart,
             SOURCE,
