@@ -27,6 +27,9 @@ pub struct ManifestFile {
     pub name: String,
     /// etcd's settings, if the file is a valid pod.
     pub config: Option<EtcdConfig>,
+    /// The node's path of the data directory, if the pod mounts one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_dir: Option<String>,
     /// Why the file is not a valid pod.
     pub problem: Option<String>,
 }

@@ -68,7 +68,7 @@ mod tests {
         let file = ManifestFile {
             name: "etcd.yaml".to_owned(),
             config: Some(config),
-            problem: None,
+            ..ManifestFile::default()
         };
         observation.manifest_folders = vec![ManifestFolder {
             files: vec![file],

@@ -154,14 +154,35 @@ fn extra_manifests(
         "the kubelet may run {} instead of etcd.yaml",
         copies.join(", ")
     );
-    let finding = EXTRA_MANIFEST
-        .finding(subject, cause)
-        .with_evidence(&folder.path, names.join(", "))
-        .with_script(
-            view.effects(planner::Effect::Cure, member_of(view, folder)),
-            copies.iter().map(move_out),
-        );
-    Some(finding)
+    let finding = EXTRA_MANIFEST.finding(subject, cause);
+    let files = Vec::from_iter(etcd_manifests().filter(|it| names.contains(&it.name.as_str())));
+    if files.iter().any(|it| it.data_dir != files[0].data_dir) {
+        return Some(with_data_directories(finding, &files));
+    }
+    Some(
+        finding
+            .with_evidence(&folder.path, names.join(", "))
+            .with_script(
+                view.effects(planner::Effect::Cure, member_of(view, folder)),
+                copies.iter().map(move_out),
+            ),
+    )
+}
+
+/// Prints no command, because moving a file could restart etcd on older or empty data.
+fn with_data_directories(mut finding: Finding, files: &[&ManifestFile]) -> Finding {
+    finding.cause += ", and they use different data directories";
+    for file in files {
+        let directory = match &file.data_dir {
+            Some(path) => format!("the data is in {path:?}"),
+            None => "the data is on no host path".to_owned(),
+        };
+        finding = finding.with_evidence(&file.name, directory);
+    }
+    finding.with_remedy(
+        "Find the directory with the current data, which `kubectl etcd-health db DIRECTORY` shows on the node. \
+         Make etcd.yaml use that one before you move the other files out of the static pod directory.",
+    )
 }
 
 fn invalid_manifests(folder: &ManifestFolder, subject: &Subject) -> Vec<Finding> {

@@ -262,8 +262,24 @@ fn manifest(name: &str) -> ManifestFile {
     ManifestFile {
         name: name.to_owned(),
         config: Some(config),
-        problem: None,
+        ..ManifestFile::default()
     }
+}
+
+#[test]
+fn a_copy_with_another_data_directory_is_not_moved_unseen() {
+    let files = [
+        ("etcd.yaml", "/var/lib/etcd"),
+        ("etcd.yaml.new", "/var/lib/restored"),
+    ];
+    let files = files.map(|(name, path)| ManifestFile {
+        data_dir: Some(path.to_owned()),
+        ..manifest(name)
+    });
+    let found = findings(with_folder(files.into())).remove(0);
+    assert_contains(&found.cause, "different data directories");
+    assert_contains(&found.evidence[1].text, "/var/lib/restored");
+    assert!(found.remedy.commands.is_empty());
 }
 
 #[test]
@@ -305,6 +321,7 @@ fn a_copy_in_the_manifest_folder_is_found_and_named() {
 #[test]
 fn an_invalid_or_unapplied_manifest_is_reported() {
     let broken = ManifestFile {
+        data_dir: None,
         name: "etcd.yaml".to_owned(),
         config: None,
         problem: Some("did not find expected key".to_owned()),

@@ -7,6 +7,8 @@ use kubernetes::{etcd_pod, pod_from_yaml};
 use machine::Machine;
 use model::{EtcdConfig, ManifestFile, ManifestFolder};
 
+use super::storage::manifest_context;
+
 /// Extracts etcd's configuration from a static pod manifest.
 pub(super) fn etcd_config(text: &str) -> Option<EtcdConfig> {
     etcd_pod(&pod_from_yaml(text)?).map(|pod| pod.process.config)
@@ -21,6 +23,7 @@ pub(crate) fn parse(name: &str, text: &str) -> Option<ManifestFile> {
     if let Some(config) = etcd_config(text) {
         return Some(ManifestFile {
             name: name.to_owned(),
+            data_dir: data_dir_on_node(text, &config),
             config: Some(config),
             problem: None,
         });
@@ -41,9 +44,13 @@ pub(crate) fn parse(name: &str, text: &str) -> Option<ManifestFile> {
     };
     Some(ManifestFile {
         name: name.to_owned(),
-        config: None,
         problem: Some(problem),
+        ..ManifestFile::default()
     })
+}
+
+fn data_dir_on_node(manifest: &str, config: &EtcdConfig) -> Option<String> {
+    manifest_context(manifest)?.host_path(config.get("data-dir")?)
 }
 
 fn is_pod(value: &serde_json::Value) -> bool {
@@ -64,8 +71,8 @@ pub async fn load(machine: &dyn Machine, directory: &str) -> Option<ManifestFold
             Err(error) if error.kind() == std::io::ErrorKind::FileTooLarge => None,
             Err(error) => name.starts_with("etcd").then(|| ManifestFile {
                 name,
-                config: None,
                 problem: Some(error.to_string()),
+                ..ManifestFile::default()
             }),
         }
     };

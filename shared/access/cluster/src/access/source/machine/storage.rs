@@ -371,7 +371,11 @@ async fn pod_context(machine: &dyn Machine, installation: &Installation) -> Opti
         // RKE2 generates its manifest, which mounts the data directory at the same path.
         return Some(ProcessContext::default());
     }
-    let spec = pod_from_yaml(&machine.read_text(&installation.file).await.ok()?)?.spec?;
+    manifest_context(&machine.read_text(&installation.file).await.ok()?)
+}
+
+pub(super) fn manifest_context(manifest: &str) -> Option<ProcessContext> {
+    let spec = pod_from_yaml(manifest)?.spec?;
     let mut containers = spec.containers.iter();
     let container = containers.find(|container| container.name == "etcd")?;
     let mounts = container
