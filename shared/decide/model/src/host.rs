@@ -119,6 +119,9 @@ pub struct CertificateFile {
     pub role: CertificateRole,
     pub path: String,
     pub facts: CertificateFacts,
+    /// When the file was written or moved into place. It is read only for a CA.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed_at: Option<jiff::Timestamp>,
     /// The files needed to reissue this certificate on the member's own node. `None` if `request` is `None`,
     /// or if the CA's key is not on this node or is known to be bad.
     pub signing: Option<SigningFiles>,

@@ -25,6 +25,7 @@ pub fn cluster_over_ssh(size: usize, distribution: Option<Distribution>) -> Obse
             role,
             path: "/pki/member.crt".to_owned(),
             facts: certificate(index),
+            changed_at: None,
             request: None,
             signing: Some(SigningFiles {
                 key: "/pki/member.key".to_owned(),

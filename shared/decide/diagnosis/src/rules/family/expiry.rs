@@ -53,7 +53,7 @@ pub(crate) const CA_NOT_LOADED: Rule = Rule {
     severity: Severity::Warning,
     rank: rank::INDEPENDENT,
     condition: "the CA of an etcd systemd service was issued after the service started; the severity is \
-                degraded if the member rejects the client certificate",
+                degraded if the member rejects the client certificate, and a changed file is then enough",
     authority: "observed on 3.5.30",
     meaning: "etcd reads its CA only at startup, and rejects new connections once that copy has expired.",
     need: Need::Attention,
@@ -120,10 +120,25 @@ fn unloaded_ca_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Optio
     let files = &member.host()?.certificates;
     let is_ca = |file: &&CertificateFile| file.role == CertificateRole::Ca;
     let is_new = |time: Timestamp| started_at < time && time <= view.now();
-    let ca = files
+    let rejections = [
+        ProbeErrorKind::ClientCertificate,
+        ProbeErrorKind::CertificateExpired,
+    ];
+    let is_rejecting = member.no_response_error(&rejections).is_some();
+    // A CA can be backdated or installed long after it was issued. But a file can also be rewritten with the
+    // same content, so its time counts only beside a rejection.
+    let (ca, change) = files
         .iter()
         .filter(is_ca)
-        .find(|ca| is_new(ca.facts.not_before))?;
+        .find_map(|ca| match ca.changed_at {
+            _ if is_new(ca.facts.not_before) => {
+                Some((ca, format!("is valid from {}", ca.facts.not_before)))
+            }
+            Some(time) if is_rejecting && is_new(time) => {
+                Some((ca, format!("was changed at {time}")))
+            }
+            _ => None,
+        })?;
     // If the file holds an unrelated CA, a restart would cut the member off.
     if !files
         .iter()
@@ -131,25 +146,18 @@ fn unloaded_ca_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Optio
     {
         return None;
     }
-    let evidence = format!(
-        "{:?} is valid from {}, and etcd started at {started_at}",
-        ca.path, ca.facts.not_before
-    );
+    let evidence = format!("{:?} {change}, and etcd started at {started_at}", ca.path);
     let finding = CA_NOT_LOADED
         .finding(
             member.subject(),
-            "the CA's certificate was issued after etcd started",
+            "the CA's certificate is newer than the etcd process",
         )
         .with_evidence(format!("certificates of {}", member.label()), evidence);
-    let rejections = [
-        ProbeErrorKind::ClientCertificate,
-        ProbeErrorKind::CertificateExpired,
-    ];
-    Some(match member.no_response_error(&rejections) {
-        Some(_) => finding
+    Some(match is_rejecting {
+        true => finding
             .with_severity(Severity::Degraded)
             .with_rank(EXPIRED.rank + 1),
-        None => finding,
+        false => finding,
     })
 }
 

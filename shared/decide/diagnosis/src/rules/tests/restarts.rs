@@ -176,6 +176,27 @@ fn a_member_that_started_before_its_ca_was_renewed_is_restarted() {
 }
 
 #[test]
+fn a_backdated_ca_is_found_once_the_member_rejects_clients() {
+    for is_rejecting in [false, true] {
+        let mut observation = with_new_ca();
+        let hours = jiff::SignedDuration::from_hours;
+        nodes::process(&mut observation, 2).started_at = Some(now() - hours(1));
+        for file in &mut nodes::host(&mut observation, 2).certificates {
+            (file.facts.not_before, file.changed_at) = (now() - hours(48), Some(now()));
+        }
+        if is_rejecting {
+            let member = member_mut(&mut observation, 2);
+            fail_all_probes(member, ProbeErrorKind::ClientCertificate);
+        }
+        let found = findings(observation);
+        assert_eq!(
+            found.iter().any(|it| it.id == "cert-ca-not-loaded"),
+            is_rejecting
+        );
+    }
+}
+
+#[test]
 fn a_renewal_starts_no_member_that_is_stopped_forced_restored_or_not_understood() {
     let (mut stopped, mut wrapped) = (with_expired_ca(None), with_expired_ca(None));
     nodes::process(&mut stopped, 3).state = ProcessState::Exited;

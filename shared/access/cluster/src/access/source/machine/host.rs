@@ -301,7 +301,14 @@ async fn load_certificate(
         machine.metadata(ca_key.as_ref()?).await.ok()?;
         ca_key
     };
-    let (text, existing_ca_key) = tokio::join!(machine.read_text(paths.path), existing_ca_key);
+    let changed_at = async {
+        match paths.role {
+            CertificateRole::Ca => Some(machine.metadata(paths.path).await.ok()?.changed()),
+            _ => None,
+        }
+    };
+    let (text, existing_ca_key, changed_at) =
+        tokio::join!(machine.read_text(paths.path), existing_ca_key, changed_at);
     let text = text.ok()?;
     let chain = CertificateDer::pem_slice_iter(text.as_bytes()).map_while(Result::ok);
     let mut chain: Vec<_> = chain
@@ -332,6 +339,7 @@ async fn load_certificate(
         role: paths.role,
         path: paths.path.to_owned(),
         facts: chain.into_iter().next()?,
+        changed_at,
         request,
         signing,
     })
