@@ -276,7 +276,8 @@ fn downgrade(candidate: &Candidate<'_>) -> Option<Refusal> {
         .filter(|_| candidate.will_add_member())?;
     let sentence =
         format!("a downgrade to etcd {target} is enabled, during which no member can join");
-    let remedy = "Cancel the downgrade before you replace the member. Enable it again afterwards if you still need it.";
+    let remedy = "Cancel the downgrade before you replace the member. Enable it again afterwards if you still need it. \
+                  We have not run `etcdctl downgrade cancel`.";
     Some(
         Refusal::new(RefusalId::DowngradeEnabled, sentence, remedy)
             .with_commands([candidate.etcdctl("downgrade cancel")]),

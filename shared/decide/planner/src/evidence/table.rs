@@ -149,6 +149,18 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
     ),
     (Test("etcd_start/kubeadm.rs", "three_nodes"), &["mount"]),
     (
+        Test("etcd_statefulsets/scaling.rs", "to_zero_and_back_in_order"),
+        &[
+            "kubectl get statefulset",
+            "kubectl replace --force",
+            "kubectl scale",
+        ],
+    ),
+    (
+        Test("etcd_statefulsets/refusals.rs", "patch_as_administrator"),
+        &["kubectl patch"],
+    ),
+    (
         Source("rancher/rke: cluster/reconcile.go, hosts/hosts.go and cmd/cert.go"),
         &["rke cert rotate", "rke up"],
     ),
@@ -239,7 +251,11 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
     (Source("the help text of `crictl ps`"), &["crictl ps"]),
     (
         Source("etcd-io/etcd: etcdctl/README.md and etcdutl/etcdutl/migrate_command.go"),
-        &["etcdctl downgrade enable", "etcdutl migrate"],
+        &[
+            "etcdctl downgrade cancel",
+            "etcdctl downgrade enable",
+            "etcdutl migrate",
+        ],
     ),
     (
         // A lab node has no kernel log, disk device or SELinux.
