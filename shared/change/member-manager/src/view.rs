@@ -67,6 +67,9 @@ pub struct NodeView {
     /// Whether the definition stays as it is, and a temporary etcd receives the data.
     #[serde(skip)]
     pub joins_separately: bool,
+    /// Whether a restart takes about a second, and affects nothing but etcd.
+    #[serde(skip)]
+    pub restarts_quickly: bool,
     /// What a started member still waits for. An etcd that answers meanwhile will be stopped again.
     #[serde(skip)]
     pub pending_start: Option<String>,

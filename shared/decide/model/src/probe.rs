@@ -111,3 +111,10 @@ pub enum ProbeErrorKind {
     Server,
     Other,
 }
+
+impl ProbeErrorKind {
+    /// Whether etcd serves clients, but does not allow this call.
+    pub fn is_rejection(self) -> bool {
+        matches!(self, Self::Auth | Self::Unsupported)
+    }
+}

@@ -5,7 +5,9 @@
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::LazyLock;
 
-pub use crate::files::{Files, find_files, snapshot_database_index, sorted_file_names};
+pub use crate::files::{
+    Files, find_files, is_raft_snapshot, snapshot_database_index, sorted_file_names,
+};
 pub use crate::layout::{
     BranchElement, BucketHeader, KeyValue, LeafElement, NO_FREELIST, PAGE_HEADER_BYTES, PageHeader,
     PageKind, Revision, is_all_zeros, misplaced_element, packed_end,

@@ -54,6 +54,10 @@ impl DockerNode {
             view.runtime = runtime_state(&process, Timestamp::now());
             view.runtime_text = runtime_text(&process);
         }
+        // A shell can ignore the signal, and a private network would end with the container.
+        let program = inspect["Path"].as_str().unwrap_or_default();
+        view.restarts_quickly = program.rsplit('/').next() == Some("etcd")
+            && inspect["HostConfig"]["NetworkMode"] == "host";
         let policy = process.restart_policy.clone().unwrap_or_default();
         view.restarts_by_itself = has_current && !matches!(policy.as_str(), "" | "no");
         if view.restarts_by_itself {

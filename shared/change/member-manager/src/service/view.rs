@@ -93,6 +93,7 @@ impl ServiceManager {
             record: inspection.record,
             // RKE2 and k3s add their own member to the cluster when they start.
             joins_itself: self.rancher.is_some(),
+            restarts_quickly: self.rancher.is_none(),
             ..NodeView::default()
         };
         view.data.paths_on_node = service.paths.dirs_to_set_aside();

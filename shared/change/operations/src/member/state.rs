@@ -37,7 +37,7 @@ pub struct TargetState {
     pub(crate) old_data: super::comparison::OldData,
     /// What the target's next start would meet, if it worked when the operation was opened.
     pub(crate) way_back: crate::way_back::WayBack,
-    /// The ids and names of the other healthy voters when this process first observed the cluster.
+    /// The ids and names of the other healthy voters when the run began, and when this process began.
     pub planned_survivors: Vec<(MemberId, String)>,
     /// Whether a resumed run found its member unlisted, although it had not begun to remove it.
     pub was_removed_by_others: bool,
@@ -133,6 +133,11 @@ impl TargetState {
             .is_some_and(|id| self.view().member(id).is_none());
         self.was_removed_by_others =
             is_unlisted && run.furthest.is_some_and(|step| step < StepId::Remove);
+        for survivor in &run.survivors {
+            if !self.planned_survivors.contains(survivor) {
+                self.planned_survivors.push(survivor.clone());
+            }
+        }
         self.unfinished_run = Some(UnfinishedRun::from_run(run));
         self.foreign_lock.take_if(|holder| holder.run == run.run);
     }
@@ -198,6 +203,14 @@ impl TargetState {
 
     pub(crate) fn target_observation(&self) -> Option<&MemberObservation> {
         Some(self.base_candidate().member()?.observed)
+    }
+
+    /// Whether the target serves clients, even if only with an error, as a learner does without a login.
+    pub(crate) fn target_answers(&self) -> bool {
+        self.target_observation().is_some_and(|it| {
+            let error = it.serializable_read.error();
+            it.answered() || error.is_some_and(|error| error.kind.is_rejection())
+        })
     }
 
     /// Classifies the process. The runtime's report takes precedence over the member's response.

@@ -19,6 +19,7 @@ use member_manager::NodeStep;
 use member_manager::view::{NodeView, RuntimeState};
 
 use super::Replacement;
+use super::publish::restart_if_stalled;
 use crate::member::state::{ProcessState, TargetState};
 use crate::replace::promote::request_promotion;
 use crate::steps::{ClusterOperation as _, MemberOperation as _};
@@ -247,6 +248,7 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
     let mut promotion_error = None;
     let (mut has_warned, mut promotion) = (false, PromotionTiming::default());
     let mut quorum_wait = Retry::for_seconds(ELECTION_SECONDS);
+    Box::pin(restart_if_stalled(replacement)).await?;
     loop {
         replacement.observe(/* with_hashes */ false).await?;
         if Wait.is_done(replacement) {
@@ -313,7 +315,9 @@ impl PromotionTiming {
     fn is_due(&mut self, state: &TargetState) -> bool {
         let is_serving = state.target_health().is_some_and(|it| it.is_healthy());
         if !state.node.joins_separately {
-            return state.node.pending_start.is_none();
+            // The leader would also promote a learner that is in the middle of `restart_if_stalled`.
+            let may_be_restarting = state.node.restarts_quickly && !state.target_answers();
+            return state.node.pending_start.is_none() && !may_be_restarting;
         }
         if !is_serving || state.node.pending_start.is_none() {
             self.served_since = None;
@@ -387,9 +391,7 @@ pub(crate) fn waiting_message(state: &TargetState) -> String {
     }
     let status_of = |id: Option<_>| state.view().member(id?)?.observed.status.value().cloned();
     let Some(new_status) = status_of(Some(entry.id)) else {
-        // A member serves clients only after it has published its name through raft. If that entry reaches it
-        // inside the leader's snapshot, the member waits for 5 s plus twice the election timeout, and then
-        // publishes again (`publishV3` in etcd).
+        // The module `publish` explains the delay.
         return "waiting for the new member to serve clients, which may take half a minute after it has \
                 received the data"
             .to_owned();

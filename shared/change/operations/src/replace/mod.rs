@@ -7,6 +7,7 @@ mod join;
 mod open;
 mod operation;
 pub mod promote;
+mod publish;
 mod report;
 mod rollback;
 pub mod start;

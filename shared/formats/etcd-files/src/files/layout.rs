@@ -108,7 +108,7 @@ pub fn snapshot_database_index(name: &str) -> Option<u64> {
 }
 
 /// Matches `<term>-<index>.snap`. The extension is not enough, because backups often use it too.
-pub(crate) fn is_raft_snapshot(name: &str) -> bool {
+pub fn is_raft_snapshot(name: &str) -> bool {
     let numbers = name.strip_suffix(".snap");
     let numbers = numbers.and_then(|numbers| numbers.split_once('-'));
     numbers.is_some_and(|(term, index)| parse_hex(term).and(parse_hex(index)).is_some())

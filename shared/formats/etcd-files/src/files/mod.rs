@@ -11,6 +11,6 @@ mod snapshot_database;
 
 pub(crate) use inspect::inspect_member;
 pub use inspect::{InspectOptions, database_file_size, inspect};
-pub(crate) use layout::is_raft_snapshot;
-pub use layout::{Files, find_files, snapshot_database_index, sorted_file_names};
+
+pub use layout::{Files, find_files, is_raft_snapshot, snapshot_database_index, sorted_file_names};
 pub use running::{Damage, StartCheck};
