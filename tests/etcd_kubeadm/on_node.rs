@@ -23,8 +23,9 @@ pub fn replaces_only_the_local_member(stand: &Stand) {
     };
     let verdict = run(health_binary(), &[]);
     lab::assert_contains(&verdict.stdout, "multiple references");
+    lab::assert_contains(&verdict.stdout, "etcd_replace repair --via local");
     let cure = format!("etcd_replace node {} --via local", stand.name(2));
-    assert!(verdict.stdout.contains(&cure), "{verdict:?}");
+    lab::assert_contains(&run(health_binary(), &["-owide"]).stdout, &cure);
 
     let replace = Path::new(REPLACE);
     let other = run(replace, &["node", &stand.name(1), "--yes"]);

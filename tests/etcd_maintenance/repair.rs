@@ -140,9 +140,9 @@ fn damage_that_no_start_has_logged_is_found() {
 #[test]
 fn an_operation_that_did_not_help_is_not_repeated() {
     let site = Site::new("repair-once", 3, &[(2, Stopped)]);
-    // systemd now skips the start without an error, so it still looks as if it only needed a start.
+    // The unit now ends etcd in an orderly way, so it still looks as if it only needed a start.
     let script = "d=/etc/systemd/system/etcd.service.d; mkdir -p $d; \
-        printf '[Service]\\nRestart=no\\nExecCondition=/usr/bin/test -e /missing\\n' >$d/fail.conf; systemctl daemon-reload";
+        printf '[Service]\\nRestart=no\\nExecStartPost=/bin/kill $MAINPID\\n' >$d/fail.conf; systemctl daemon-reload";
     site.lab.shell(2, script).unwrap();
     site.user.expect(
         &site.user.replace("repair --yes"),

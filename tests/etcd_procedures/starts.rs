@@ -50,12 +50,13 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
 
     in_data("rm -r member; mv /var/lib/original member");
     let report = operator.follow("process-exited");
-    assert!(report.contains("restart n3") && !report.contains("So far"));
+    assert!(report.contains("Start it again") && !report.contains("So far"));
     assert_whole(&lab, &operator, &keys);
 
     in_data("systemctl stop etcd; rm -r member; mv /var/lib/forced member");
     let report = operator.report("process-exited");
-    let replace = &format!("{} --even-if-would-fail", commands(&report).next().unwrap());
+    assert!(report.contains("Replace it instead of starting it"));
+    let replace = "kubectl etcd-replace node n3 --ssh n1 --even-if-would-fail";
     // The forced member has a write of its own, so the replacement asks which data to keep. It also asks
     // while another fault keeps the member restarting.
     in_data("echo ETCD_HEARTBEAT_INTERVAL=x >>/etc/etcd/etcd.env; systemctl start etcd || true");

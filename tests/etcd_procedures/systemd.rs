@@ -123,12 +123,9 @@ pub fn one_moved_then_restored_separately() {
     }
     let report = operator.report("restored-separately");
     let refusal = operator.paste(commands(&report).next().unwrap());
-    refusal.assert_exit(3, &["there is data on n3 that"]);
-    let mut lines = refusal
-        .stderr
-        .lines()
-        .map(|line| line.trim().trim_start_matches("$ "));
-    let accepted = lines.find(|line| line.starts_with("kubectl etcd-replace recover"));
+    refusal.assert_exit(3, &["Lost, because only n3 has them", "/other"]);
+    let choices = refusal.text();
+    let accepted = commands(&choices).find(|line| line.contains("--keep n2"));
     assert_eq!(operator.paste(accepted.unwrap()).code, Some(0));
     assert_whole(&lab, &operator, &keys);
     data(lab.etcdctl(0), "/newest");
@@ -143,7 +140,9 @@ pub fn restored_without_later_writes() {
         format!("--name {name} --initial-cluster {name}={url} --initial-advertise-peer-urls {url}")
     });
     lab.etcdctl(2).args(["put", "/newest", "value"]).succeed();
-    operator.follow("restored-separately");
+    let report = operator.report("restored-separately");
+    let choices = operator.paste(commands(&report).next().unwrap()).text();
+    operator.succeed(commands(&choices).next().unwrap());
     assert_whole(&lab, &operator, &keys);
     data(lab.etcdctl(0), "/newest");
 }

@@ -33,7 +33,10 @@ fn the_next_recovery_restores_the_restart_policies_and_updates_the_cache() {
     let cache = outage.user.account.file(".cache/kubectl-etcd/topology");
     let cached = String::from_iter(lab::paths_in(cache).map(|it| fs::read_to_string(it).unwrap()));
     let report = outage.user.health();
-    lab::assert_contains(&cached, report["cluster_id"].as_str().unwrap());
+    lab::assert_contains(
+        &cached,
+        report["observation"]["cluster_id"].as_str().unwrap(),
+    );
 }
 
 #[test]

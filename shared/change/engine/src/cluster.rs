@@ -124,13 +124,20 @@ impl Cluster {
         tls.ca.as_ref().and_then(|_| net::server_verifier(tls).ok())
     }
 
-    /// Stores the members for the commands that find them while the API server is down.
-    pub fn remember(&self, observation: &Observation) {
-        if let Some(discovery) = &*self.discovery.borrow()
-            && self.settings.disposable.is_none()
-        {
-            TopologyCache::remember(observation, &discovery.cache_keys);
+    /// Caches the members of cluster `id` at `seed`, so that they are found while the API server is down.
+    pub async fn remember(&self, id: ClusterId, seed: Endpoint) -> Result<(), ShownError> {
+        if self.settings.disposable.is_some() {
+            return Ok(());
         }
+        let observation = self
+            .discover(Some(vec![seed]), /* with_hashes */ false)
+            .await?;
+        if let Some(discovery) = &*self.discovery.borrow()
+            && observation.cluster_id == Some(id)
+        {
+            TopologyCache::remember(&observation, &discovery.cache_keys);
+        }
+        Ok(())
     }
 
     /// See [`Observation::site`].

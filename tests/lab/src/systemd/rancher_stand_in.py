@@ -180,6 +180,15 @@ def run_embedded():
     """k3s: no process is called etcd, and etcd ends with the service."""
     set_parent_death_signal = 1
     etcd = start_etcd("k3s server", lambda: ctypes.CDLL(None).prctl(set_parent_death_signal, signal.SIGKILL))
+
+    def end(number, _frame):
+        # The real process has closed the database by the time that it has exited.
+        etcd.kill()
+        etcd.wait()
+        signal.signal(number, signal.SIG_DFL)
+        os.kill(os.getpid(), number)
+
+    signal.signal(signal.SIGTERM, end)
     for line in etcd.stderr:
         print(line, end="", flush=True)
         if "permanently removed" in line:

@@ -271,11 +271,9 @@ impl Recovery {
     pub(crate) async fn remember_new_cluster(&self) -> Result<(), ShownError> {
         let seed = self.endpoint_of(self.joined_member().unwrap_or(self.first_member()))?;
         let cluster = self.context.cluster.clone_without_discovery();
-        let observation = cluster.observe_at(vec![seed]).await?;
-        if observation.cluster_id == self.record.new_cluster {
-            cluster.remember(&observation);
-        }
-        Ok(())
+        cluster
+            .remember(self.record.new_cluster.unwrap_or_default(), seed)
+            .await
     }
 
     async fn observe_new_cluster(&self) -> Result<(Cluster, Observation), ShownError> {
