@@ -123,8 +123,7 @@ pub fn one_moved_then_restored_separately() {
     }
     let report = operator.report("restored-separately");
     let refusal = operator.paste(commands(&report).next().unwrap());
-    refusal.assert_exit(3, &["Lost, because only n3 has them", "/other"]);
-    let choices = refusal.text();
+    let choices = refusal.expect(3, &["only n3 has them: 1 object other keys (1): /other"]);
     let accepted = commands(&choices).find(|line| line.contains("--keep n2"));
     assert_eq!(operator.paste(accepted.unwrap()).code, Some(0));
     assert_whole(&lab, &operator, &keys);

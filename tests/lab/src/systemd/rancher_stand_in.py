@@ -50,6 +50,7 @@ ROOT = Path(SETTINGS["data-dir"] or f"/var/lib/rancher/{PROGRAM}")
 DATA, TLS, TOKEN = ROOT / "server/db/etcd", ROOT / "server/tls/etcd", ROOT / "server/token"
 MANIFEST = ROOT / "agent/pod-manifests/etcd.yaml"
 POD_GROUP = Path("/sys/fs/cgroup/kubepods")
+EMBEDDED, ENDING = [], threading.Event()
 RESET_FLAG = ROOT / "server/db/reset-flag"
 READY_DELAY = Path("/run/ready-delay")
 # Some of the settings in which a joining server must match its peer, with their defaults.
@@ -176,24 +177,27 @@ def start_etcd(shown_as, prepare):
                             env={}, stderr=subprocess.PIPE, text=True, preexec_fn=prepare)
 
 
+def end(number, _frame):
+    """The real process has closed the database by the time that it has exited."""
+    ENDING.set()
+    for etcd in EMBEDDED:
+        etcd.kill()
+        etcd.wait()
+    signal.signal(number, signal.SIG_DFL)
+    os.kill(os.getpid(), number)
+
+
 def run_embedded():
     """k3s: no process is called etcd, and etcd ends with the service."""
     set_parent_death_signal = 1
     etcd = start_etcd("k3s server", lambda: ctypes.CDLL(None).prctl(set_parent_death_signal, signal.SIGKILL))
-
-    def end(number, _frame):
-        # The real process has closed the database by the time that it has exited.
-        etcd.kill()
-        etcd.wait()
-        signal.signal(number, signal.SIG_DFL)
-        os.kill(os.getpid(), number)
-
-    signal.signal(signal.SIGTERM, end)
+    EMBEDDED.append(etcd)
     for line in etcd.stderr:
         print(line, end="", flush=True)
         if "permanently removed" in line:
             (DATA / "tombstone").touch()
-    fatal("etcd stopped")
+    if not ENDING.is_set():
+        fatal("etcd stopped")
 
 
 def read_copy_of_database():
@@ -335,6 +339,7 @@ if PROGRAM == "rke2":
                      "labels": {"component": "etcd", "tier": "control-plane"}},
         "spec": {"hostNetwork": True, "containers": [
             {"name": "etcd", "command": ["etcd"], "args": [f"--config-file={DATA}/config"]}]}}))
+signal.signal(signal.SIGTERM, end)
 for task in [run_pods, probe_pod] if PROGRAM == "rke2" else [run_embedded]:
     threading.Thread(target=task).start()
 test_etcd()
