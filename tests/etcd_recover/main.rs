@@ -9,6 +9,7 @@
 
 mod afterwards;
 mod crashes;
+mod disputed;
 mod lost_pages;
 mod mistakes;
 mod operator;

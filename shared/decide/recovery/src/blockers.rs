@@ -71,7 +71,7 @@ impl Evidence {
                 group(Lineage::Same),
                 group(Lineage::Different)
             ),
-            "do not start any of them, because one history could overwrite the other. Choose the data to keep. The files of the other members are set aside, not deleted",
+            "do not start a member that is stopped, because one history could overwrite the other. Choose the data to keep. The files of the other members are set aside, not deleted",
         ))
     }
 

@@ -16,6 +16,8 @@ use etcd_files::contents::{Beginning, Condition, Facts, Overlap, RecordOverlap};
 use etcd_files::{BOOTSTRAP_TERM, MemberChange};
 use serde::{Deserialize, Serialize};
 
+const ALTERED: &str = "some of its values differ, as after damage";
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "result", rename_all = "kebab-case")]
 pub enum Containment {
@@ -33,6 +35,7 @@ pub enum Sign {
     Restored,
     OlderCopy,
     Unlisted,
+    OtherValue,
 }
 
 /// What the running cluster shows, in addition to the files.
@@ -43,6 +46,8 @@ pub struct Circumstances {
     pub kept_may_lag: bool,
     /// Whether the kept data is a backup of unknown age, instead of the cluster's current data.
     pub kept_is_backup: bool,
+    /// Whether the kept data comes from files that no running quorum confirms, so its values may be damaged too.
+    pub kept_may_be_damaged: bool,
     /// Whether a leader and one follower are a quorum.
     pub two_are_a_quorum: bool,
     /// Whether `sign` already accounts for the cluster's member list. Otherwise the kept database's is used.
@@ -123,6 +128,9 @@ pub fn judge(member: &Facts, overlap: &Overlap, circumstances: Circumstances) ->
         && (stored.altered == 1 || member.database == Condition::Damaged);
     if stored.altered > 0 && !is_damage {
         sign.get_or_insert(Sign::OlderCopy);
+    }
+    if circumstances.kept_may_be_damaged && has_disputed_value(member, stored) {
+        sign.get_or_insert(Sign::OtherValue);
     }
     // A restore starts the indexes again, so a log can be newer than a backup that has a higher index.
     let may_be_newer = member.has_received_database
@@ -213,6 +221,25 @@ pub fn judge_skipped_entries(backup: Result<&Overlap, &str>) -> Option<Containme
     })
 }
 
+/// Judges a member against the database on which another member's log is to be replayed. That database may lag,
+/// so only records that contradict it count.
+pub fn judge_conflicts(member: &Facts, base: &Overlap) -> Option<Containment> {
+    if base.stored.own > 0 {
+        return Some(Containment::OwnWrites {
+            at_least: base.stored.own,
+        });
+    }
+    has_disputed_value(member, base.stored).then(|| Containment::Unknown {
+        reason: ALTERED.to_owned(),
+        sign: Some(Sign::OtherValue),
+    })
+}
+
+/// A database has no checksums, so of two whole ones with different values, either can be the damaged one.
+fn has_disputed_value(member: &Facts, stored: RecordOverlap) -> bool {
+    stored.altered > 0 && member.database == Condition::Whole
+}
+
 fn mismatches(records: RecordOverlap) -> usize {
     records.own + records.altered + records.moved + records.later
 }
@@ -252,7 +279,7 @@ fn find_gap(member: &Facts, overlap: &Overlap, sign: Option<Sign>) -> Option<&'s
             && (has_same_auth || member.auth_revision <= 1)
             && (is_empty || are_records_shared);
     Some(if stored.altered > 0 {
-        "some of its values differ, as after damage"
+        ALTERED
     } else if stored.moved > 0 {
         "it has some writes at other revisions"
     } else if member.has_unread_end {
@@ -372,6 +399,7 @@ impl fmt::Display for Sign {
             Self::Restored => "one side was restored or created again",
             Self::OlderCopy => "one side may have gone back to older files",
             Self::Unlisted => "a forced start or a restore may have left it out of the cluster",
+            Self::OtherValue => "either side may be the damaged one",
         })
     }
 }

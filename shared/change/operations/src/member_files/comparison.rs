@@ -284,6 +284,7 @@ impl Subject<'_> {
             sign: self.sign(Some(&outline.facts)),
             kept_may_lag: follows && self.depth() == Depth::Recent,
             kept_is_backup: false,
+            kept_may_be_damaged: false,
             two_are_a_quorum: self.view.quorum.voters == 3,
             is_list_checked: true,
         };

@@ -14,7 +14,7 @@ use etcd_files::inventory::{Fate, FileSet, Inventory};
 use futures_util::future::join_all;
 use indicatif::ProgressBar;
 use model::ClusterId;
-use recovery::containment::{Circumstances, Containment, judge_skipped_entries};
+use recovery::containment::{Circumstances, Containment, judge_conflicts, judge_skipped_entries};
 use recovery::gate::{Files, Item, Proof, Reading, Verdict};
 use recovery::{BaseData, Evidence, Lineage, Source};
 use salvage::STAGED_DATABASE;
@@ -56,6 +56,13 @@ impl Reference {
             Ok(Reading::of(&judgement, Some(&outline.facts)))
         };
         compare.await.unwrap_or_else(|error| unreadable(&error))
+    }
+}
+
+fn without_quorum() -> Circumstances {
+    Circumstances {
+        kept_may_be_damaged: true,
+        ..Circumstances::default()
     }
 }
 
@@ -103,7 +110,7 @@ impl Gate<'_> {
         };
         Ok(Reference {
             data,
-            circumstances: Circumstances::default(),
+            circumstances: without_quorum(),
         })
     }
 
@@ -140,7 +147,7 @@ impl Gate<'_> {
 
     /// The files that come closest to the source before its log is replayed.
     fn stand_in(&self, evidence: &Evidence, source: Source) -> Option<Reference> {
-        let mut circumstances = Circumstances::default();
+        let mut circumstances = without_quorum();
         let data = match (self.log_owner(evidence, source), source.base) {
             (Some(owner), base) => {
                 // On another database, the log leads further than its owner's files show.
@@ -265,6 +272,11 @@ impl Gate<'_> {
         } else {
             item.reading = kept.compare(&data).await;
         }
+        if revision.is_none()
+            && let Some(conflict) = self.conflict_with_base(at, source, &data).await
+        {
+            item.reading = conflict.into();
+        }
         // A database holds nothing that its own complete log does not.
         let has_complete_log = evidence.candidates[at]
             .log
@@ -278,6 +290,25 @@ impl Gate<'_> {
             item.reading = Reading::unreadable(&format!("{name}: {error}"));
         }
         (item, Some(data))
+    }
+
+    /// In a preview, the files of the log's owner stand in for the result. They do not show what is wrong with
+    /// another member's database, on which that log is replayed.
+    async fn conflict_with_base(
+        &self,
+        at: usize,
+        source: Source,
+        data: &StoredData,
+    ) -> Option<Containment> {
+        let BaseData::Member(base) = source.base else {
+            return None;
+        };
+        if base == at || base == source.log? {
+            return None;
+        }
+        let outline = data.outline(Depth::Recent).await.ok()?;
+        let database = self.data(base, Part::Database)?;
+        judge_conflicts(&outline.facts, &database.overlap(&outline).await.ok()?)
     }
 
     /// Says why a replay of `log` on the snapshot may skip entries that the snapshot lacks.
