@@ -41,9 +41,9 @@ pub struct StoredRaftState {
     /// Whether both meta pages of the database are invalid. Other damage is not detected.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_database_damaged: bool,
-    /// Whether the database has applied entries that the log lacks, as after one of the two was exchanged.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_log_behind_database: bool,
+    /// Whether the log has the last entry that the database applied, if the end of the log shows that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_reaches_database: Option<bool>,
     /// The size that etcd compares with the quota.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database_bytes: Option<u64>,

@@ -143,6 +143,7 @@ fn stored_files(node: &super::world::Node) -> HostFacts {
         log: LogContent::Used,
         removed_members: node.removed_members.clone(),
         is_database_read: true,
+        log_reaches_database: Some(true),
         is_in_leader_log: Some(true),
         ..StoredRaftState::default()
     };

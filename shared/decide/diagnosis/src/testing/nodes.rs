@@ -144,6 +144,7 @@ pub fn set_sound_files(observation: &mut Observation, index: usize) {
     let raft = StoredRaftState {
         log: LogContent::Used,
         is_database_read: true,
+        log_reaches_database: Some(true),
         is_in_leader_log: Some(true),
         ..StoredRaftState::default()
     };

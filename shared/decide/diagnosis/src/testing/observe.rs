@@ -136,6 +136,7 @@ impl World {
             },
             removed_members: removed.map(id).collect(),
             is_database_read: true,
+            log_reaches_database: Some(true),
             // Assume the worst: the removals of a forced start are not committed, so the leader has every entry.
             is_in_leader_log: self.has_quorum().then_some(true),
             ..StoredRaftState::default()

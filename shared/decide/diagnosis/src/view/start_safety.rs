@@ -266,6 +266,9 @@ impl ClusterView<'_> {
             return (!(storage.is_empty && would_join && self.may_start_members()))
                 .then_some(Doubt::History);
         };
+        if raft.log_reaches_database.is_none() {
+            return Some(Doubt::FilesUnread);
+        }
         if self.may_start_members() {
             return raft
                 .is_in_leader_log
@@ -306,7 +309,7 @@ impl MemberView<'_> {
         let raft = storage.raft.as_ref()?;
         let fact = if raft.is_database_damaged {
             "has a database without a valid meta page"
-        } else if raft.is_log_behind_database && !is_intact {
+        } else if raft.log_reaches_database == Some(false) && !is_intact {
             "has a write-ahead log that ends before its database"
         } else {
             return None;

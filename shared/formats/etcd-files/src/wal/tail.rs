@@ -101,8 +101,8 @@ pub struct WalTail {
     pub removed_members: Vec<u64>,
     /// Whether these are all of the segment's records.
     pub is_whole_segment: bool,
-    /// Whether the database has applied entries past the end of the log. [`Self::settled`] sets this.
-    pub is_behind_database: bool,
+    /// Whether the log has the last entry that the database applied, if that is known. [`Self::settled`] sets this.
+    pub reaches_database: Option<bool>,
     /// The entries that no later record here replaces, in order.
     entries: Vec<EntryId>,
     last_entry_index: Option<u64>,
@@ -150,8 +150,12 @@ impl WalTail {
     pub fn settled(mut self, database: Option<&crate::DatabaseState>) -> Self {
         if let Some(crate::DatabaseState::Readable { applied_index, .. }) = database {
             // After a snapshot from a leader, the commit index is past the last entry.
-            let end = self.last_entry_index.map(|it| it.max(self.commit_index));
-            self.is_behind_database = self.reaches_end && end.is_some_and(|it| it < *applied_index);
+            let end = self.commit_index.max(self.last_entry_index.unwrap_or(0));
+            if end >= *applied_index {
+                self.reaches_database = Some(true);
+            } else if self.reaches_end && self.last_entry_index.is_some() {
+                self.reaches_database = Some(false);
+            }
             self.commit_index = self.commit_index.max(*applied_index);
         }
         Self {
@@ -263,6 +267,29 @@ mod tests {
         match std::pin::pin!(future).poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(value) => value,
             Poll::Pending => panic!("every read is ready"),
+        }
+    }
+
+    #[test]
+    fn only_an_entry_that_was_read_shows_that_a_log_reaches_its_database() {
+        let records = writes(1..=5, &[7; 975]);
+        let preallocated = [records.as_slice(), &[0; 512]].concat();
+        let torn = [&records[..records.len() - 500], &[0; 16]].concat();
+        for (bytes, applied_index, expected) in [
+            (&preallocated, 5, Some(true)),
+            (&preallocated, 6, Some(false)),
+            (&records, 6, None),
+            (&torn, 6, None),
+        ] {
+            let database = crate::DatabaseState::Readable {
+                applied_index,
+                members: Vec::new(),
+                removed_members: Vec::new(),
+                bytes: 0,
+                has_nospace_alarm: false,
+            };
+            let tail = WalTail::parse(bytes).settled(Some(&database));
+            assert_eq!(tail.reaches_database, expected, "{applied_index}");
         }
     }
 

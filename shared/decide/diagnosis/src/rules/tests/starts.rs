@@ -28,7 +28,7 @@ pub(super) fn with_files(change: Change) -> Observation {
         removed_members: vec![MemberId(0xdead)],
         is_database_read: true,
         is_database_damaged: false,
-        is_log_behind_database: false,
+        log_reaches_database: Some(true),
         database_bytes: None,
         has_nospace_alarm: false,
         last_committed: None,
@@ -204,8 +204,15 @@ fn a_member_that_last_ran_alone_is_replaced_and_not_started() {
 
 #[test]
 fn a_member_whose_log_ends_before_its_database_is_replaced_and_not_started() {
-    let observation = with_files(|raft, _| raft.is_log_behind_database = true);
+    let observation = with_files(|raft, _| raft.log_reaches_database = Some(false));
     let commands = findings(observation).remove(0).remedy.commands.concat();
     assert!(commands.contains(" node etcd-n3"), "{commands}");
     assert!(!commands.contains(" restart "), "{commands}");
+}
+
+#[test]
+fn a_log_whose_end_was_not_found_is_not_taken_for_checked() {
+    let remedy = |change| format!("{:?}", findings(with_files(change)).remove(0).remedy);
+    assert!(remedy(|raft, _| raft.log_reaches_database = None).contains("not checked"));
+    assert!(!remedy(|_, _| ()).contains("not checked"));
 }

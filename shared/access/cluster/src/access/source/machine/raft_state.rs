@@ -76,7 +76,7 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
         removed_members,
         is_database_read: matches!(database, Some(DatabaseState::Readable { .. })),
         is_database_damaged: database == Some(DatabaseState::Damaged),
-        is_log_behind_database: tail.is_behind_database,
+        log_reaches_database: tail.reaches_database,
         database_bytes,
         has_nospace_alarm,
         last_committed,
