@@ -136,8 +136,8 @@ impl ResolvedContext {
 
     /// Leaves out a login in the address.
     fn server(&self) -> Option<String> {
-        let address: http::Uri = self.cluster.server.as_ref()?.parse().ok()?;
-        Some(address.authority()?.as_str().rsplit('@').next()?.to_owned())
+        let address: http::Uri = without_login(self.cluster.server.as_ref()?).parse().ok()?;
+        Some(address.authority()?.to_string())
     }
 
     fn ca_fingerprint(&self) -> Option<String> {
@@ -171,7 +171,7 @@ impl ResolvedContext {
             file: file.clone(),
             why,
         };
-        let server = self.cluster.server.clone().unwrap_or_default();
+        let server = without_login(self.cluster.server.as_deref().unwrap_or_default());
         let server = server.parse::<http::Uri>().map_err(|error| {
             unusable(format!(
                 "the server address \"{server}\" is not valid: {error}"
@@ -275,6 +275,15 @@ fn context_name(kubeconfig: &Kubeconfig, options: &KubeOptions) -> Result<String
     }
 }
 
+/// The client sends no login from the address, but every message about the server would show it.
+fn without_login(address: &str) -> String {
+    let (scheme, rest) = base::url::split_after_scheme(address).unwrap_or(("", address));
+    match base::url::login(rest) {
+        Some(login) => format!("{scheme}{}", &rest[login.len() + 1..]),
+        None => address.to_owned(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::path::Path;
@@ -320,6 +329,17 @@ mod tests {
         ] {
             assert_eq!(one.name, other.name);
             assert_ne!(one.fingerprint, other.fingerprint);
+        }
+    }
+
+    #[test]
+    fn a_login_is_removed_from_the_servers_address() {
+        for (address, expected) in [
+            ("https://me:hunter2@a:6443/k8s", "https://a:6443/k8s"),
+            ("https://me:hun/te r@2@a", "https://a"),
+            ("https://a:6443/k8s", "https://a:6443/k8s"),
+        ] {
+            assert_eq!(without_login(address), expected);
         }
     }
 
