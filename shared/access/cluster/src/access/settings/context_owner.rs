@@ -25,6 +25,20 @@ struct Owner {
     ca: Option<String>,
 }
 
+impl Owner {
+    /// One cluster can get a new CA, and an operator can switch to another of its API servers. So it is enough
+    /// that they share either, except for a loopback address, at which any cluster's tunnel can end.
+    fn is_other_cluster(&self, other: &Self) -> bool {
+        if self.ca == other.ca {
+            return self.ca.is_none() && self.server != other.server;
+        }
+        let is_loopback = ["127.", "localhost", "[::1]"]
+            .iter()
+            .any(|it| self.server.starts_with(it));
+        is_loopback || self.server != other.server
+    }
+}
+
 /// Fails if these `addresses` of `file` were last used for another cluster.
 pub(super) fn check(
     file: &Path,
@@ -57,9 +71,7 @@ fn check_record(
     };
     let stored = fs::read(record).unwrap_or_default();
     if let Ok(earlier) = serde_json::from_slice::<Owner>(&stored) {
-        // One cluster can get a new CA, and an operator can switch to another of its API servers.
-        let is_other_cluster = earlier.server != current.server && earlier.ca != current.ca;
-        if is_other_cluster && earlier.addresses == current.addresses {
+        if earlier.is_other_cluster(&current) && earlier.addresses == current.addresses {
             return Err(other_cluster_error(record, file, &earlier, context));
         }
         if earlier == current {
@@ -83,7 +95,7 @@ fn other_cluster_error(
         "the settings file {file:?} was used for the cluster at {}, but the context {:?} now leads to {}",
         earlier.server, context.name, context.server
     ))
-    .caused_by("the API server's address and CA both differ, so the file's addresses may be another cluster's")
+    .caused_by("neither the API server's address nor its CA shows that it is the same cluster, so the file's addresses may be another cluster's")
     .with_hint(format!(
         "If these are two clusters, give this context a name of its own:\n  kubectl config rename-context {} NEW_NAME",
         quote(&context.name)
@@ -104,7 +116,7 @@ mod tests {
             name: "default".to_owned(),
             fingerprint: String::new(),
             server: server.to_owned(),
-            ca: Some(ca.to_owned()),
+            ca: Some(ca.to_owned()).filter(|it| !it.is_empty()),
         };
         let file = Path::new("default.yaml");
         check_record(record, file, &[address.to_owned()], &context)
@@ -122,6 +134,21 @@ mod tests {
         check(record, "n1", "a2:6443", "A").unwrap();
         check(record, "n1", "a2:6443", "renewed").unwrap();
         check(record, "edited", "b:6443", "B").unwrap();
+    }
+
+    #[test]
+    fn a_tunnel_or_a_missing_ca_identifies_no_cluster() {
+        for [first, second] in [
+            [("127.0.0.1:6443", "A"), ("127.0.0.1:6443", "B")],
+            [("a:6443", ""), ("b:6443", "")],
+        ] {
+            let directory = tempfile::tempdir().unwrap();
+            let record = &directory.path().join("default.json");
+            for _ in 0..2 {
+                check(record, "n1", first.0, first.1).unwrap();
+            }
+            check(record, "n1", second.0, second.1).unwrap_err();
+        }
     }
 
     #[test]
