@@ -49,3 +49,14 @@ fn a_restart_restores_the_restart_policies() {
     outage.user.expect(&restart, 0, "restarted");
     outage.assert_recovered(ALL, &keys);
 }
+
+#[test]
+fn a_container_that_was_started_by_hand_gets_its_restart_policy_back() {
+    let outage = Outage::new();
+    let keys = outage.crash(ALL);
+    outage.corrupt(&[0, 1]);
+    abandon_a_recovery(&outage, &[]);
+    outage.lab.node(2).docker(["start", "etcd"]).succeed();
+    outage.user.recover(&[]);
+    outage.assert_recovered(ALL, &keys);
+}

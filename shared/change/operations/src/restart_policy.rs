@@ -23,9 +23,10 @@ pub(crate) fn inherit(
     node: &NodeView,
     definition: &mut MemberDefinition,
 ) -> Result<(), ShownError> {
-    if !definition.was_running
-        && !node.restarts_by_itself
+    // The operator may have started that container by hand since, which does not restore its policy.
+    if !node.restarts_by_itself
         && let Some(earlier) = definition_before_stop(context, definition.id.as_deref())?
+        && (!definition.was_running || earlier.id == definition.id)
     {
         definition.restart_policy = earlier.restart_policy;
         definition.restart_maximum = earlier.restart_maximum;
