@@ -53,7 +53,7 @@ impl Operation {
             Quota => "raise-quota",
             MoveLeader => "observe lock move-leader",
             Promote => "observe lock promote verify",
-            Restart => "observe lock restart wait",
+            Restart => "restart wait verify",
         }
     }
 }
