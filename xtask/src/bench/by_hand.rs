@@ -66,7 +66,9 @@ fn rename(node: &Node, from: &str, to: &str) -> Result<(), ShownError> {
 /// Returns to the outage that [`restore`] has ended.
 pub(super) fn undo_restore(lab: &Lab) -> Result<(), ShownError> {
     lab.node(0).stop_etcd()?;
-    rename(lab.node(0), "member", "new/member")?;
+    // The plugin would refuse to recover while it finds the restored history beside the old one.
+    std::fs::remove_dir_all(lab.node(0).data_dir().join("member"))
+        .map_err(|error| ShownError::failed("cannot remove the restored data").caused_by(error))?;
     lab.members()
         .iter()
         .try_for_each(|node| rename(node, "old", "member"))
