@@ -106,7 +106,7 @@ fn on_node(stand: &Stand, node: &Node, words: &[&str]) -> Command {
 }
 
 /// The tool's own process: `nsenter` waits for it in another namespace of processes.
-fn tool(child: &Child, from: From) -> u32 {
+pub fn tool(child: &Child, from: From) -> u32 {
     let id = child.id();
     if from == From::Kubeconfig {
         return id;

@@ -3,11 +3,12 @@
 //! make every node pull. `cargo xtask soak kubeadm-waits` takes them.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use lab::Output;
+use lab::{Output, Run};
 
-use crate::every_step::{From, command};
+use crate::every_step::{From, command, tool};
 use crate::long_run::{Scenario, run_all};
 use crate::stand::{Stand, wait_until};
 
@@ -18,26 +19,64 @@ fn a_kubelet_stops(from: From, step: &str) -> Stand {
     let name = stand.name(1);
     let node = stand.lab.node(1);
     let mark = format!("\"step\":\"{step}\"");
-    let words = ["node", &name, "--yes"];
+    let words = ["node", &name, "--yes", "--wait=2m"];
+    let manifest = stand.manifest(1);
+    let inode = || {
+        fs::metadata(&manifest)
+            .map(|it| (it.ino(), it.ctime()))
+            .ok()
+    };
+    let before = inode();
     let child = stand
         .user
         .start_until(&mut command(&stand, from, &words), &mark);
+    // The plugin would otherwise reach its next step before the kubelet has exited.
+    let plugin = tool(&child.child, from).to_string();
+    Run::new("kill").args(["-STOP", &plugin]).succeed();
     node.stop_service("kubelet").unwrap();
+    Run::new("kill").args(["-CONT", &plugin]).succeed();
+    // `nsenter` suspends itself when its child is suspended.
+    child.signal("CONT");
     let ended = child.end();
     let (code, said) = (ended.code, ended.stderr);
     eprintln!("{from:?} {step}: {code:?}\n{said}");
     assert!(matches!(code, Some(1 | 3)), "{code:?}: {said}");
     assert!(said.contains("kubelet"), "{said}");
     if (from, step) == (From::TheNode, "snapshot") {
-        // It is seen before the pod is to be ended, or while that is waited for.
-        let ids = ["(node-not-ready)", "(kubelet-silent)"];
-        assert!(ids.iter().any(|id| said.contains(id)), "{said}");
+        assert!(said.contains("(node-not-ready)"), "{said}");
+        assert_eq!(before, inode(), "the manifest was moved");
     }
 
     node.start_service("kubelet").unwrap();
     wait_until("the node is not ready", || stand.is_ready(1));
     let again: &[&str] = if code == Some(3) { &words } else { &["resume"] };
     Output::of(&mut command(&stand, from, again)).good();
+    stand.assert_whole();
+    stand
+}
+
+/// A finalizer on the mirror pod stands in for a kubelet that does not remove the pod.
+fn a_pod_that_stays_is_refused() -> Stand {
+    let stand = Stand::broken(1);
+    let name = stand.name(1);
+    let pod = format!("etcd-{name}");
+    let set_finalizers = |list: &str| {
+        let patch = format!(r#"{{"metadata":{{"finalizers":{list}}}}}"#);
+        stand.kubectl(&["patch", "pod", &pod, "--type=merge", "--patch", &patch]);
+    };
+    let before = (stand.members(), fs::read(stand.manifest(1)).unwrap());
+    set_finalizers(r#"["example.com/stay"]"#);
+    let output = stand.replace(&["node", &name, "--yes"]);
+    output.assert_exit(3, &["(kubelet-silent)"]);
+    let after = (stand.members(), fs::read(stand.manifest(1)).unwrap());
+    assert_eq!(before, after);
+
+    set_finalizers("null");
+    wait_until("the kubelet creates another mirror pod", || {
+        let output = "-o=jsonpath={.metadata.name}{.metadata.deletionTimestamp}";
+        stand.kubectl(&["get", "pod", &pod, "--ignore-not-found", output]) == pod
+    });
+    stand.replace(&["node", &name, "--yes"]).good();
     stand.assert_whole();
     stand
 }
@@ -49,6 +88,10 @@ pub fn all() {
     all.push((
         "in a pod".to_owned(),
         Box::new(crate::in_cluster::both_plugins_use_the_service_account),
+    ));
+    all.push((
+        "the pod stays".to_owned(),
+        Box::new(a_pod_that_stays_is_refused),
     ));
     for from in [From::Kubeconfig, From::TheNode] {
         // Before its member stops, and before the new one starts.

@@ -224,7 +224,7 @@ pub const ENTRIES: &[Entry] = &[
     },
     Entry {
         name: "kubeadm-waits",
-        what: "a kubelet that stops, AlwaysPullImages, and a replacement run from a pod",
+        what: "a kubelet that stops, a pod that stays, AlwaysPullImages, and a replacement run from a pod",
         cargo: KUBEADM,
         env: &[("ETCD_KUBEADM_SOAK", "waits")],
     },

@@ -29,7 +29,11 @@ impl StaticPodNode {
     /// Reads the member's state. Without any manifest, the view has no settings and no data.
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let manifests = self.manifests().await?;
-        let pod = self.observer.pod().await?;
+        let (pod, obstacle) = tokio::join!(
+            self.observer.pod(),
+            self.observer.obstacle(&manifests.api_servers)
+        );
+        let pod = pod?;
         let (runtime, runtime_text) = state(&manifests, pod.as_ref());
         let mut view = NodeView {
             place: self.display_name(),
@@ -49,8 +53,7 @@ impl StaticPodNode {
                 "Stopping the member also restarts the kubelet and the API server on its node.";
             view.notes.push(note.to_owned());
         }
-        view.obstacles
-            .extend(self.observer.obstacle(&manifests.api_servers).await);
+        view.obstacles.extend(obstacle);
         let Some(manifest) = manifests.current().or(manifests.newest_backup.as_ref()) else {
             return Ok(view);
         };

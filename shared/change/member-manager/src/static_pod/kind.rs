@@ -93,7 +93,7 @@ fn open_on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
     let observer = Box::new(MachinePodObserver {
         machine,
         member,
-        has_working_kubelet: Default::default(),
+        kubelet_check: Default::default(),
     });
     let mut opened = StaticPodNode::new(&name, runner, observer, request.aside_dir);
     opened.host_name = host_name;

@@ -2,6 +2,7 @@
 
 //! Implements [`PodObserver`] without the Kubernetes API, for a node that is reached over ssh or locally.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,11 +31,29 @@ pub struct MachinePodObserver {
     pub machine: Arc<dyn Machine>,
     /// kubeadm names the member, and its pod, after the node.
     pub member: String,
-    /// Set by the first check that finds no fault, because a run restarts the kubelet itself.
-    pub has_working_kubelet: std::cell::Cell<bool>,
+    pub kubelet_check: Cell<KubeletCheck>,
+}
+
+/// The state of the check that the kubelet could start the pod.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub enum KubeletCheck {
+    #[default]
+    Due,
+    /// Valid until the cache is cleared, because the kubelet can fail between the plan and the stop.
+    Passed,
+    /// The run may have restarted the kubelet since the check passed, which would look like a fault.
+    Final,
 }
 
 impl MachinePodObserver {
+    /// Returns the control plane for a change that may restart the kubelet.
+    fn begin_change<'a>(&'a self, servers: &'a ApiServers) -> ControlPlane<'a> {
+        if self.kubelet_check.get() == KubeletCheck::Passed {
+            self.kubelet_check.set(KubeletCheck::Final);
+        }
+        self.control_plane(servers)
+    }
+
     fn control_plane<'a>(&'a self, servers: &'a ApiServers) -> ControlPlane<'a> {
         ControlPlane {
             machine: &self.machine,
@@ -127,11 +146,13 @@ impl PodObserver for MachinePodObserver {
     /// Reports a fault of the kubelet or its runtime, also while etcd still runs.
     /// No API server is needed to run a static pod.
     async fn obstacle(&self, _: &ApiServers) -> Option<Obstacle> {
-        if self.has_working_kubelet.get() {
+        if self.kubelet_check.get() != KubeletCheck::Due {
             return None;
         }
         let broken = kubelet_break(self.machine.as_ref()).await;
-        self.has_working_kubelet.set(broken.is_none());
+        if broken.is_none() {
+            self.kubelet_check.set(KubeletCheck::Passed);
+        }
         broken.map(|found| Obstacle {
             refusal: RefusalId::NodeNotReady,
             sentence: diagnosis::rules::describe_break(&found),
@@ -139,13 +160,19 @@ impl PodObserver for MachinePodObserver {
         })
     }
 
+    fn clear_cache(&self) {
+        if self.kubelet_check.get() == KubeletCheck::Passed {
+            self.kubelet_check.set(KubeletCheck::Due);
+        }
+    }
+
     async fn stop(&self, servers: &ApiServers) {
-        self.control_plane(servers).stop_etcd().await;
+        self.begin_change(servers).stop_etcd().await;
     }
 
     async fn kill(&self, servers: &ApiServers) {
         // A kubelet that hangs on its API server does not notice the move, and would start etcd again.
-        let control_plane = self.control_plane(servers);
+        let control_plane = self.begin_change(servers);
         control_plane.restart_kubelet().await;
         // A separate etcd for events can have the same name.
         let manifest = self.manifest(&names::stopped_manifest_path()).await;
@@ -180,11 +207,11 @@ impl PodObserver for MachinePodObserver {
     }
 
     async fn announce_manifest(&self, servers: &ApiServers) {
-        self.control_plane(servers).restart_kubelet().await;
+        self.begin_change(servers).restart_kubelet().await;
     }
 
     async fn end_back_off(&self, servers: &ApiServers) {
-        self.control_plane(servers).end_back_off().await;
+        self.begin_change(servers).end_back_off().await;
     }
 
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {

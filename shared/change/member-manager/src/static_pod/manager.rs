@@ -55,6 +55,7 @@ impl MemberManager for StaticPodNode {
 
     fn clear_cache(&self) {
         self.invalidate_data_cache();
+        self.observer.clear_cache();
     }
 
     async fn definition(&self, join: &JoinSettings) -> Result<MemberDefinition, NodeError> {

@@ -35,6 +35,9 @@ pub trait PodObserver {
     /// Why this access method cannot complete a replacement, if it cannot.
     async fn obstacle(&self, node_servers: &ApiServers) -> Option<Obstacle>;
 
+    /// Discards the result of [`obstacle`](Self::obstacle), if it can change.
+    fn clear_cache(&self) {}
+
     /// Stops the pod after its manifest was moved out, if that is faster than waiting for the kubelet.
     async fn stop(&self, _: &ApiServers) {}
 
