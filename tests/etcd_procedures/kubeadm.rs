@@ -159,9 +159,9 @@ pub fn expired() {
     first.assert_stderr("--ssh");
 
     let report = operator.follow("cert-expired");
-    assert!(report.contains("members n1, n2") && !report.contains("rke"));
+    assert!(report.contains("\nn1, n2") && !report.contains("rke"));
     // The restarted member is found only if the check sees one of the failing connections to it.
-    if !report.contains("members n1, n2, n3") {
+    if !report.contains("\nn1, n2, n3: ") {
         assert!(report.contains("may be incomplete") && !report.contains("even-voters"));
         operator.follow("cert-expired");
     }

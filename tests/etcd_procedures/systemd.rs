@@ -160,7 +160,7 @@ pub fn expired_then_all_moved() {
         };
         on_all(format!("cp -a {file} copy; : > {file}"));
         let report = operator.report("cert-empty");
-        assert!(report.contains("members n1, n2, n3") && report.contains(file));
+        assert!(report.contains("\nn1, n2, n3: ") && report.contains(file));
         assert!(!report.contains("etcd-replace"));
         on_all(format!("mv copy {file}"));
         operator.assert_healthy(3);
@@ -198,7 +198,7 @@ pub fn expired_then_all_moved() {
             .unwrap();
     }
     let report = operator.follow("cert-expired");
-    assert!(report.contains("members n1, n2, n3") && !report.contains("kubeadm"));
+    assert!(report.contains("\nn1, n2, n3: ") && !report.contains("kubeadm"));
     assert_whole(&lab, &operator, &keys);
 
     for node in 0..3 {
