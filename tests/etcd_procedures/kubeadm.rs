@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
+use std::time::Duration;
 
 use lab::setup::{KubernetesBinary, kubernetes};
 use lab::{Lab, LabSpec, PATIENCE, SharedLab};
@@ -54,17 +55,35 @@ pub fn inspected_then_moved() {
     });
     EVERY_NODE.clone_into(&mut operator.user.access);
     scenarios.run("inspection over ssh", || inspect(&operator));
-    scenarios.run("moved", || {
-        let moved = lab.node(1).change_address().unwrap();
+    let change_address = |node: usize| {
+        let moved = lab.node(node).change_address().unwrap();
         let report = operator.follow("member-moved");
         // If the leader has moved, there is no leader's log until the election, so the member stays stopped.
         if report.contains("could not be compared with the leader's") {
+            let process = || moved.run(["pgrep", "-x", "etcd"]).unwrap().try_it();
+            lab::within("the end of etcd", Duration::from_secs(10), || {
+                lab::require(!process(), "it still runs")
+            });
             operator.follow("process-exited");
         }
         operator.assert_healthy(3);
         assert!(data(lab.etcdctl_on([&moved]), "/registry/lab.") == keys);
-        let address = "get node n2 -o jsonpath='{.status.addresses[0].address}'";
-        wait_for_kubectl(&operator, address, &moved.address.to_string());
+        let name = &moved.name;
+        let address = format!("get node {name} -o jsonpath='{{.status.addresses[0].address}}'");
+        wait_for_kubectl(&operator, &address, &moved.address.to_string());
+    };
+    scenarios.run("a follower moved", || {
+        lab.make_follower(1).unwrap();
+        change_address(1);
+    });
+    scenarios.run("the leader moved", || {
+        let id = lab.etcdctl_at(2).args(["endpoint", "status"]);
+        let id = id.succeed();
+        let id = id.split(", ").nth(1).unwrap();
+        let move_leader = ["move-leader", id];
+        let nodes = [lab.node(0), lab.node(2)];
+        lab.etcdctl_on(nodes).args(move_leader).succeed();
+        change_address(2);
     });
     scenarios.end();
     operator.assert_evidence("inspected_then_moved");

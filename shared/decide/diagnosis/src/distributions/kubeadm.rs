@@ -9,7 +9,7 @@ use planner::script::step;
 use planner::{Need, Remedy};
 
 use super::{Procedures, RemovalContext};
-use crate::procedures::static_pod::move_manifest_away;
+use crate::procedures::static_pod::{KILL_ETCD, move_manifest_away};
 use crate::procedures::{DueCertificates, NEW_KUBECONFIG_NOTE, includes_ca};
 use crate::view::{ClusterView, MemberView};
 
@@ -143,13 +143,14 @@ impl Procedures for Kubeadm {
             files.push(STOPPED_MANIFEST);
             script.extend(move_manifest_away());
         }
-        // Without an API server, a restarted kubelet does not stop a pod whose manifest is gone.
-        let etcd = if stays_stopped { "etcd|" } else { "" };
         script.extend([
             format!("{edit} {}", join(files)),
             "systemctl try-restart kubelet".to_owned(),
-            restart_static_pods(&format!("{etcd}{CONTROLLERS}")),
+            restart_static_pods(CONTROLLERS),
         ]);
+        if stays_stopped {
+            script.push(KILL_ETCD.to_owned());
+        }
         script
     }
 

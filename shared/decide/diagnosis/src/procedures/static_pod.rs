@@ -19,13 +19,13 @@ pub(crate) fn move_manifest_away() -> [String; 2] {
     ]
 }
 
-/// Returns a script after which etcd no longer runs. A kubelet that has not reached an API server would leave
-/// the pod running, and after SIGTERM, etcd can still answer its peers for a minute.
+/// Ends etcd after its manifest was moved away. A kubelet that has not reached an API server would leave
+/// the pod running, and after SIGTERM, etcd can still answer its peers for minutes.
+pub(crate) const KILL_ETCD: &str = "pkill -KILL -x etcd || test $? = 1";
+
+/// Returns a script after which etcd no longer runs.
 pub(crate) fn static_pod_stop_script() -> String {
-    let stop = [
-        "systemctl try-restart kubelet",
-        "pkill -KILL -x etcd || test $? = 1",
-    ];
+    let stop = ["systemctl try-restart kubelet", KILL_ETCD];
     bash(&[move_manifest_away(), stop.map(str::to_owned)].concat())
 }
 
