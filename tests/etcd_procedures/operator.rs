@@ -88,7 +88,8 @@ impl Operator {
         let rows = own.lines().map(|line| {
             match commands(&report).any(|it| it.contains(line.trim_start_matches([' ', '$']))) {
                 true => 1,
-                false => line.len().div_ceil(COLUMNS - 15).max(1),
+                false if line.len() <= COLUMNS => 1,
+                false => line.len().div_ceil(COLUMNS - 15),
             }
         });
         assert!(rows.sum::<usize>() <= ROWS);
