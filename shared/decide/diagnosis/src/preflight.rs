@@ -5,7 +5,7 @@
 use std::fmt;
 
 use etcd_files::StartCheck;
-use model::{Basis, Break, MemberId, MemberObservation, Observation};
+use model::{Basis, Break, MemberId, MemberObservation, NodeCheck, Observation};
 use planner::{Hazard, Refusal, RefusalId, StartSafety};
 use serde::Serialize;
 
@@ -43,6 +43,7 @@ pub enum Part {
     Address,
     Permissions,
     Files,
+    Disk,
 }
 
 /// From the best to the worst.
@@ -227,6 +228,17 @@ fn of_member(
     next: &NextStart,
 ) -> MemberForecast {
     let (breaks, mut unchecked) = (member.dormant_breaks(), next.unchecked.clone());
+    for failure in member.start_chain().iter().flat_map(|it| &it.unchecked) {
+        let part = match failure.check {
+            NodeCheck::Supervisor => Part::Definition,
+            NodeCheck::Mounts => Part::Boot,
+            NodeCheck::KernelLog => Part::Disk,
+            // The member starts on the directory that it runs on, whatever the others hold.
+            NodeCheck::OtherData => continue,
+        };
+        let reason = failure.reason.clone();
+        base::list::add_new(&mut unchecked, [Unchecked { part, reason }]);
+    }
     let mut causes = Vec::from_iter(
         breaks
             .iter()
@@ -357,6 +369,7 @@ impl fmt::Display for Unchecked {
             Part::Address => "the address",
             Part::Permissions => "the permissions",
             Part::Files => "the files",
+            Part::Disk => "the disk's errors",
         };
         write!(f, "{part} ({})", self.reason)
     }

@@ -61,8 +61,8 @@ pub use process::{
 };
 pub use raft::{EMPTY_REVISION, REVISION_BUMP, quorum_size};
 pub use start_chain::{
-    Basis, Break, DataHome, Link, NodeEvent, NodeEventKind, OtherData, Setting, StartChain,
-    StartFault,
+    Basis, Break, DataHome, FailedCheck, Link, NodeCheck, NodeEvent, NodeEventKind, OtherData,
+    Setting, StartChain, StartFault,
 };
 pub use stateful_set::{
     Exclusion, PodControl, Reconciler, ReplicaFacts, StatefulSetFacts, VolumeSpace,

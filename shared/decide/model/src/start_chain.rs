@@ -24,6 +24,24 @@ pub struct StartChain {
     pub data_home: DataHome,
     /// Other directories with data of this member. They are searched only if its own is empty or new.
     pub other_data: Vec<OtherData>,
+    /// The checks that failed on the node, so that it is unknown what they would have found.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unchecked: Vec<FailedCheck>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FailedCheck {
+    pub check: NodeCheck,
+    pub reason: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NodeCheck {
+    Supervisor,
+    Mounts,
+    OtherData,
+    KernelLog,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -233,5 +251,24 @@ impl std::fmt::Display for Setting {
 impl StartChain {
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    pub fn add_failure(&mut self, check: NodeCheck, reason: impl std::fmt::Display) {
+        let reason = reason.to_string();
+        let failure = FailedCheck { check, reason };
+        if !self.unchecked.contains(&failure) {
+            self.unchecked.push(failure);
+        }
+    }
+}
+
+impl NodeCheck {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Supervisor => "supervisor",
+            Self::Mounts => "mounts",
+            Self::OtherData => "other data directories",
+            Self::KernelLog => "kernel log",
+        }
     }
 }

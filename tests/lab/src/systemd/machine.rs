@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::error::{LabError, Result};
 use crate::files;
-use crate::node::Node;
+use crate::node::{Node, write_program};
 use crate::process;
 use crate::wait::{self, PATIENCE};
 
@@ -69,6 +69,10 @@ pub(super) fn install(node: &Node) -> Result<()> {
             text,
         )?;
     }
+    // The node may not read the host's kernel log, so a stand-in for dmesg shows an empty one.
+    let dmesg = node.folder().join("usr/bin/dmesg");
+    files::create_parent(&dmesg)?;
+    write_program(&dmesg, "#!/bin/sh\n")?;
     for (file, entry) in [
         (
             "/etc/passwd",

@@ -21,8 +21,9 @@ use crate::access::source::machine::start::not_enabled;
 /// The boot loader, the initial file system or a container manager mounts these.
 const SYSTEM_MOUNTS: [&str; 3] = ["/", "/var", "/var/lib"];
 /// Prints `FILE:LINE:TEXT` for fstab and for every mount unit.
-const CONFIGURED: &str = "grep -Hn . /etc/fstab; grep -Hn ^Where= /etc/systemd/system/*.mount \
-                          /usr/lib/systemd/system/*.mount /run/systemd/generator*/*.mount";
+const CONFIGURED: &str = r#"search() { [ ! -e "$2" ] || grep -Hn "$@" || [ $? = 1 ] || exit; }
+search . /etc/fstab
+for unit in /etc/systemd/system/*.mount /usr/lib/systemd/system/*.mount /run/systemd/generator*/*.mount; do search ^Where= "$unit"; done"#;
 /// How many services may lie between an enabled one and the one that it starts.
 const MAX_DEPTH: usize = 3;
 
@@ -54,7 +55,7 @@ impl Examination<'_> {
             script_lines(machine, RESOLVE, &paths),
             machine.read_text("/proc/self/mounts")
         );
-        let (Ok(active), false) = (active, real.is_empty()) else {
+        let (Ok(configured), Ok(real), Ok(active)) = (configured, real, active) else {
             return self.skip(Part::Boot, "the mounts of its node cannot be read");
         };
         let points = Vec::from_iter(
@@ -63,17 +64,19 @@ impl Examination<'_> {
                 .filter_map(|line| Some(mount_point(line)?.0)),
         );
         let mut points = Vec::from_iter(points.iter().map(String::as_str));
-        let resolved = script_lines(machine, RESOLVE, &points).await;
+        let resolved = match script_lines(machine, RESOLVE, &points).await {
+            Ok(resolved) => resolved,
+            Err(error) => return self.skip(Part::Boot, error.to_string()),
+        };
         points.extend(resolved.iter().map(String::as_str));
         for path in &real {
             self.report(volatile_mount(path, &active, &points));
         }
         self.check_selinux(machine).await;
-        self.report(
-            KernelLog::read(machine, &directories.data)
-                .await
-                .failing_disk,
-        );
+        match KernelLog::read(machine, &directories.data).await {
+            Ok(log) => self.report(log.failing_disk),
+            Err(error) => self.skip(Part::Disk, error.to_string()),
+        }
         for entry in fstab(&machine.read_text("/etc/fstab").await.unwrap_or_default()) {
             self.report(unstable_device(&entry, &real));
             if entry.is_required() && is_absent(machine, &entry).await {

@@ -16,9 +16,10 @@ use crate::access::source::machine::start::evidence::{Files, script_lines};
 const SELINUX: &str = "/etc/selinux/config";
 /// Prints a line if the address `$1` is a lease that may change. A cloud binds a lease to the machine, and a data
 /// directory `$2` that is older than this boot shows that the address has outlasted one.
-const IS_LEASED: &str = r#"ip -o addr | grep -F " $1/" | grep -qw dynamic || exit
+const IS_LEASED: &str = r#"addresses=$(ip -o addr) || exit
+echo "$addresses" | grep -F " $1/" | grep -qw dynamic || exit 0
 cd /sys/class/dmi/id && grep -qiE 'amazon|google|openstack|digitalocean|hetzner|oraclecloud|alibaba|^7783-7084' \
-    sys_vendor product_name chassis_asset_tag && exit
+    sys_vendor product_name chassis_asset_tag && exit 0
 born=$(stat -c %W "$2/member") && [ "$born" -gt 0 ] && [ "$born" -lt "$(sed -n 's/^btime //p' /proc/stat)" ] || echo yes"#;
 
 fn differs(message: String) -> Break {
@@ -41,16 +42,17 @@ impl Examination<'_> {
     }
 
     pub async fn check_lease(&mut self, machine: &dyn Machine, address: &str, data_dir: &str) {
-        if self.includes_boot()
-            && !script_lines(machine, IS_LEASED, &[address, data_dir])
-                .await
-                .is_empty()
-        {
-            let reason = format!(
-                "{address} is a DHCP lease that has not outlasted a boot yet; make it static"
-            );
-            self.skip(Part::Address, reason);
+        if !self.includes_boot() {
+            return;
         }
+        let reason = match script_lines(machine, IS_LEASED, &[address, data_dir]).await {
+            Ok(lines) if lines.is_empty() => return,
+            Ok(_) => format!(
+                "{address} is a DHCP lease that has not outlasted a boot yet; make it static"
+            ),
+            Err(error) => error.to_string(),
+        };
+        self.skip(Part::Address, reason);
     }
 
     pub async fn check_image_store(&mut self, machine: &dyn Machine, path: &str) {

@@ -96,7 +96,7 @@ pub(super) async fn add(
     .await;
     for (member, (kernel, sample, measurement)) in observation.members.iter_mut().zip(results) {
         if let Some((kernel, process)) = kernel.zip(member.process.as_mut()) {
-            kernel.add_to(&mut process.setup.start_chain);
+            KernelLog::record(kernel, &mut process.setup.start_chain);
         }
         member.measurement = Some(measurement);
         if let (Probe::Answered { value, .. }, Some(sample)) = (&mut member.metrics, sample) {

@@ -149,7 +149,8 @@ impl PodObserver for MachinePodObserver {
         if self.kubelet_check.get() != KubeletCheck::Due {
             return None;
         }
-        let broken = kubelet_break(self.machine.as_ref()).await;
+        // A check that failed has not passed, so it stays due.
+        let broken = kubelet_break(self.machine.as_ref()).await.ok()?;
         if broken.is_none() {
             self.kubelet_check.set(KubeletCheck::Passed);
         }

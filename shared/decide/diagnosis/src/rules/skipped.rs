@@ -18,6 +18,13 @@ pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
             member_entries = skipped_for_member(member);
         }
         member_entries.extend(unknown_address(member));
+        for failure in member.start_chain().iter().flat_map(|it| &it.unchecked) {
+            member_entries.push(SkippedChecks {
+                checks: vec![failure.check.name().to_owned()],
+                members: vec![member.label().to_owned()],
+                reason: failure.reason.clone(),
+            });
+        }
         for skipped in member_entries {
             let is_same = |other: &&mut SkippedChecks| {
                 other.checks == skipped.checks && other.reason == skipped.reason

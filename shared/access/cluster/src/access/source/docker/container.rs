@@ -169,6 +169,7 @@ fn start_chain(inspect: &Value) -> StartChain {
         settings: vec![command],
         data_home,
         other_data: Vec::new(),
+        unchecked: Vec::new(),
     }
 }
 

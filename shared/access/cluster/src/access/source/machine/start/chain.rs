@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use machine::Machine;
-use model::{DataHome, ProcessKind, ProcessObservation, ProcessState, StartChain};
+use model::{DataHome, NodeCheck, ProcessKind, ProcessObservation, ProcessState, StartChain};
 use tokio::time::timeout;
 
 use super::super::storage::ProcessContext;
+use super::evidence::ScriptError;
 use super::kernel::KernelLog;
 use super::{dormant, kubelet, mounts, other_data, service, static_pod};
 use crate::access::nodes::Installation;
@@ -23,10 +24,11 @@ pub async fn follow(
 ) -> StartChain {
     let (node, mut chain) = (machine.as_ref(), process.setup.start_chain.clone());
     let is_down = !matches!(process.state, ProcessState::Running | ProcessState::Paused);
+    let mut failures = Vec::new();
     let manager = async {
         match installation {
             Some(installation) if process.is_kubelet_managed() => {
-                static_pod::examine(node, installation, is_down).await
+                static_pod::examine(node, installation, is_down, &mut failures).await
             }
             _ if process.kind == ProcessKind::DockerContainer && is_down => Some((
                 kubelet::stopped_runtime(node, &["dockerd", "podman"], "docker").await,
@@ -51,11 +53,14 @@ pub async fn follow(
             let data_dir = data_dir.as_deref().filter(|_| !is_down && is_visible)?;
             dormant::missing_log(node, process, data_dir, wal_dir.as_deref()).await
         };
-        let kernel =
-            async { Some(KernelLog::read(node, data_dir.as_deref().filter(|_| is_down)?).await) };
+        let kernel = async {
+            let data_dir = data_dir.as_deref().filter(|_| is_down)?;
+            let log = timeout(limit, KernelLog::read(node, data_dir)).await;
+            Some(log.unwrap_or(Err(ScriptError::TimedOut)))
+        };
         let (log, kernel, unmounted, others) = tokio::join!(
             log,
-            timeout(limit, kernel),
+            kernel,
             mounts::examine(node, &directories, running_in),
             timeout(limit, search)
         );
@@ -67,9 +72,9 @@ pub async fn follow(
         Some((
             home,
             log,
-            kernel.ok().flatten(),
+            kernel,
             unmounted,
-            others.unwrap_or_default(),
+            others.unwrap_or(Err(ScriptError::TimedOut)),
         ))
     };
     // A runtime that hangs takes one timeout of its own to detect.
@@ -87,15 +92,38 @@ pub async fn follow(
     );
     let (disabled, changed) = next_start.unwrap_or_default();
     chain.dormant.extend(disabled.into_iter().chain(changed));
-    if let Ok(Some((broken, settings))) = manager {
-        chain.breaks.extend(broken);
-        chain.settings.extend(settings);
+    match manager {
+        Ok(Some((broken, settings))) => {
+            chain.breaks.extend(broken);
+            chain.settings.extend(settings);
+        }
+        Ok(None) => {}
+        Err(_) => failures.push(ScriptError::TimedOut),
     }
-    if let Ok(Some((home, log, kernel, unmounted, others))) = data {
-        kernel.unwrap_or_default().add_to(&mut chain);
-        chain.dormant.extend(log);
-        chain.breaks.extend(unmounted);
-        (chain.data_home, chain.other_data) = (home, others);
+    for error in failures {
+        chain.add_failure(NodeCheck::Supervisor, error);
+    }
+    match data {
+        Ok(Some((home, log, kernel, unmounted, others))) => {
+            chain.data_home = home;
+            if let Some(kernel) = kernel {
+                KernelLog::record(kernel, &mut chain);
+            }
+            chain.dormant.extend(log);
+            match unmounted {
+                Ok(found) => chain.breaks.extend(found),
+                Err(error) => chain.add_failure(NodeCheck::Mounts, error),
+            }
+            match others {
+                Ok(found) => chain.other_data = found,
+                Err(error) => chain.add_failure(NodeCheck::OtherData, error),
+            }
+        }
+        Ok(None) => {}
+        Err(_) => {
+            chain.add_failure(NodeCheck::Mounts, ScriptError::TimedOut);
+            chain.add_failure(NodeCheck::OtherData, ScriptError::TimedOut);
+        }
     }
     chain.breaks.sort_by_key(|found| found.link);
     chain

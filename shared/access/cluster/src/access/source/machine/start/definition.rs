@@ -41,7 +41,7 @@ pub async fn remaining_settings(
     if config.flags.contains_key("initial-advertise-peer-urls") {
         return Some(config);
     }
-    let [path] = &directories(machine, &[]).await[..] else {
+    let [path] = &directories(machine, &[]).await.ok()?[..] else {
         return None;
     };
     let (_, own, raft) = stored_member(machine, path).await?;

@@ -3,7 +3,7 @@
 //! Reads a supervisor's messages, and finds the line of a file that has a value.
 
 use futures_util::future::join_all;
-use machine::Machine;
+use machine::{CommandOutput, Machine};
 use model::{Break, Place, Setting, StartFault};
 
 /// The fault of a manager, and the settings that its peers may want to compare.
@@ -34,18 +34,51 @@ pub fn recognize(source: &str, line: &str, otherwise: StartFault) -> (Break, Opt
     (Break::new(fault, source, message), value)
 }
 
+/// Why a script has no result. What it looks for may or may not be there.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ScriptError {
+    #[error("`{0}` is not installed on the node")]
+    MissingProgram(String),
+    #[error("a command failed on the node: {0}")]
+    Failed(String),
+    #[error("the node did not finish the check in time")]
+    TimedOut,
+}
+
+/// Runs a shell script, which must exit with 0 if it finds nothing. The status of a pipeline is that of its last
+/// program, so the shell's complaint about a missing one is an error too. Discard it for an optional program.
 pub(crate) async fn script_lines(
     machine: &dyn Machine,
     script: &str,
     arguments: &[&str],
-) -> Vec<String> {
-    let output = machine
-        .run(&[&["sh", "-c", script, "sh"], arguments].concat())
-        .await;
-    String::from_utf8_lossy(&output.unwrap_or_default().stdout)
-        .lines()
-        .map(str::to_owned)
-        .collect()
+) -> Result<Vec<String>, ScriptError> {
+    let command = [&["sh", "-c", script, "sh"], arguments].concat();
+    match machine.run(&command).await {
+        Ok(output) => lines_of(&output),
+        Err(error) => Err(ScriptError::Failed(error.to_string())),
+    }
+}
+
+fn lines_of(output: &CommandOutput) -> Result<Vec<String>, ScriptError> {
+    let errors = String::from_utf8_lossy(&output.stderr);
+    for line in errors.lines().filter(|line| line.starts_with("sh: ")) {
+        // The first is the wording of dash and BusyBox, and the second that of bash.
+        if let [.., program, "not found" | "command not found"] =
+            Vec::from_iter(line.split(": "))[..]
+        {
+            return Err(ScriptError::MissingProgram(etcd_logs::sanitize(program)));
+        }
+    }
+    let problem = match (output.code, errors.lines().last()) {
+        (Some(0), _) => {
+            let text = String::from_utf8_lossy(&output.stdout);
+            return Ok(text.lines().map(str::to_owned).collect());
+        }
+        (Some(_), Some(line)) => etcd_logs::sanitize(line),
+        (Some(code), None) => format!("exit status {code}"),
+        (None, _) => "it was killed".to_owned(),
+    };
+    Err(ScriptError::Failed(problem))
 }
 
 /// Returns the last matching lines of a unit's journal or, without one, of `file`. They are selected on the node,
@@ -55,8 +88,10 @@ pub(crate) async fn log_lines(
     unit: &str,
     file: &str,
     pattern: &str,
-) -> Vec<String> {
-    const SCRIPT: &str = r#"{ journalctl -qb -o cat -n 5000 -u "$1" | grep -a . || tail -n 5000 "$2"; } | grep -aE "$3" | tail -n 20"#;
+) -> Result<Vec<String>, ScriptError> {
+    const SCRIPT: &str = r#"log=$({ journalctl -qb -o cat -n 5000 -u "$1"; } 2>/dev/null)
+if [ $? != 0 ] || [ -e "$2" ]; then [ -n "$log" ] || log=$(tail -n 5000 "$2") || exit; fi
+printf '%s\n' "$log" | grep -aE "$3" | tail -n 20"#;
     script_lines(machine, SCRIPT, &[unit, file, pattern]).await
 }
 
@@ -128,6 +163,28 @@ pub(crate) fn error_place(path: &str, error: &str) -> Option<Place> {
 
 #[cfg(test)]
 mod tests {
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_script_that_fails_has_not_found_nothing() {
+        use super::ScriptError::{Failed, MissingProgram};
+        let machine = machine::LocalMachine::with_root("/".as_ref());
+        for (script, expected) in [
+            ("true", Ok(Vec::new())),
+            ("echo a; echo warning >&2", Ok(vec!["a".to_owned()])),
+            ("{ no-such; } 2>/dev/null | cat", Ok(Vec::new())),
+            ("no-such | cat", Err(MissingProgram("no-such".to_owned()))),
+            ("echo a; exit 2", Err(Failed("exit status 2".to_owned()))),
+            ("echo denied >&2; false", Err(Failed("denied".to_owned()))),
+            ("kill -9 $$", Err(Failed("it was killed".to_owned()))),
+        ] {
+            assert_eq!(
+                super::script_lines(&machine, script, &[]).await,
+                expected,
+                "{script}"
+            );
+        }
+    }
+
     #[test]
     fn a_value_is_not_found_in_a_comment_or_a_longer_value() {
         let text =

@@ -3,9 +3,9 @@
 //! Reads the kernel's log for errors of the data's device and kills for memory, and how the previous boot ended.
 
 use machine::Machine;
-use model::{Break, NodeEvent, NodeEventKind, StartChain, StartFault};
+use model::{Break, NodeCheck, NodeEvent, NodeEventKind, StartChain, StartFault};
 
-use super::evidence::script_lines;
+use super::evidence::{ScriptError, script_lines};
 
 /// Prints the devices below the directory `$1`, the uptime, a selection of the log, and the end of the previous boot.
 const SCRIPT: &str = r#"walk() {
@@ -17,8 +17,9 @@ const SCRIPT: &str = r#"walk() {
 source=$(findmnt -nvo SOURCE -T "$1" | tail -n 1)
 walk "/sys/dev/block/$(findmnt -nro MAJ:MIN -T "$1" | tail -n 1)" || walk "/sys/class/block/$(basename "$(readlink -f "$source")")"
 echo "uptime $(cut -d. -f1 /proc/uptime)"
-dmesg | grep -aiE 'error|failure|reset|read-only|memory|oom|corrupt|offline|abort|attached scsi|capacity change from 0' | tail -n 200
-journalctl -q -b -1 -n 40 -o cat | sed 's/^/previous /'"#;
+log=$(dmesg) || exit
+printf '%s\n' "$log" | grep -aiE 'error|failure|reset|read-only|memory|oom|corrupt|offline|abort|attached scsi|capacity change from 0' | tail -n 200
+{ journalctl -q -b -1 -n 40 -o cat; } 2>/dev/null | sed 's/^/previous /'"#;
 /// A disk whose last error is older than this no longer counts as failing.
 const FAILING_SECONDS: u64 = 24 * 3600;
 const MEMORY_SECONDS: u64 = 3600;
@@ -37,13 +38,20 @@ pub(crate) struct KernelLog {
 }
 
 impl KernelLog {
-    pub async fn read(machine: &dyn Machine, data_dir: &str) -> Self {
-        Self::parse(&script_lines(machine, SCRIPT, &[data_dir]).await)
+    pub async fn read(machine: &dyn Machine, data_dir: &str) -> Result<Self, ScriptError> {
+        Ok(Self::parse(
+            &script_lines(machine, SCRIPT, &[data_dir]).await?,
+        ))
     }
 
-    pub fn add_to(self, chain: &mut StartChain) {
-        base::list::add_new(&mut chain.dormant, self.failing_disk);
-        chain.node_events = self.events;
+    pub fn record(log: Result<Self, ScriptError>, chain: &mut StartChain) {
+        match log {
+            Ok(log) => {
+                base::list::add_new(&mut chain.dormant, log.failing_disk);
+                chain.node_events = log.events;
+            }
+            Err(error) => chain.add_failure(NodeCheck::KernelLog, error),
+        }
     }
 
     fn parse(lines: &[String]) -> Self {

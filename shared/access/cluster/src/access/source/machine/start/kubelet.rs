@@ -8,7 +8,7 @@ use machine::systemd::Unit;
 use machine::{Machine, cri};
 use model::{Break, Setting, StartFault};
 
-use super::evidence::{Files, error_place, log_lines, recognize};
+use super::evidence::{Files, ScriptError, error_place, log_lines, recognize};
 
 pub(super) const SOURCE: &str = "the kubelet's log";
 pub(super) const LOG_FILE: &str = "/var/log/kubelet.log";
@@ -33,23 +33,25 @@ const FLAG_FILES: [&str; 6] = [
 ];
 
 /// Returns the first fault of the kubelet or its runtime. An etcd that still runs does not show them.
-pub async fn kubelet_break(machine: &dyn Machine) -> Option<Break> {
+pub async fn kubelet_break(machine: &dyn Machine) -> Result<Option<Break>, ScriptError> {
     let pattern = format!("{EXITS}|{STARTED}|{CERTIFICATE}");
     let (process, log, runtime) = tokio::join!(
         find_process(machine),
         log_lines(machine, "kubelet", LOG_FILE, &pattern),
         runtime_break(machine)
     );
-    let process = process.ok()?;
+    let process = process.map_err(|error| ScriptError::Failed(error.to_string()))?;
     if let Some(process) = &process
         && process.age_seconds > Some(SETTLED_SECONDS)
     {
-        return wrong_pod_path(machine, &process.command).await.or(runtime);
+        return Ok(wrong_pod_path(machine, &process.command).await.or(runtime));
     }
     // A kubelet that keeps failing can have a new process at any moment, so its log decides.
-    let (certificates, log): (Vec<_>, Vec<_>) =
-        log.iter().partition(|line| line.contains(CERTIFICATE));
-    if let Some(line) = log.last().filter(|line| !line.contains(STARTED)) {
+    let (certificates, exits): (Vec<_>, Vec<_>) = log
+        .iter()
+        .flatten()
+        .partition(|line| line.contains(CERTIFICATE));
+    if let Some(line) = exits.last().filter(|line| !line.contains(STARTED)) {
         let (mut found, value) = recognize(SOURCE, line, StartFault::KubeletDown);
         if let Some(line) = certificates
             .last()
@@ -63,13 +65,16 @@ pub async fn kubelet_break(machine: &dyn Machine) -> Option<Break> {
                 StartFault::KubeletDown | StartFault::RuntimeDown
             )
         {
-            return runtime;
+            return Ok(runtime);
         }
         let setting = locate(machine, &found, value).await;
-        return Some(found.at(setting));
+        return Ok(Some(found.at(setting)));
     }
     if let Some(process) = process {
-        return wrong_pod_path(machine, &process.command).await.or(runtime);
+        return match wrong_pod_path(machine, &process.command).await.or(runtime) {
+            Some(found) => Ok(Some(found)),
+            None => log.map(|_| None),
+        };
     }
     let unit = Unit::list(machine, &["kubelet.service"])
         .await
@@ -82,15 +87,20 @@ pub async fn kubelet_break(machine: &dyn Machine) -> Option<Break> {
             unit.get("UnitFileState")
         )
     });
-    runtime.or(Some(Break::new(
+    Ok(runtime.or(Some(Break::new(
         StartFault::KubeletDown,
         "node",
         format!(
-            "no kubelet runs on {}{}",
+            "no kubelet runs on {}{}{}",
             machine.name(),
-            state.unwrap_or_default()
+            state.unwrap_or_default(),
+            log.as_ref().err().map(unread_log).unwrap_or_default()
         ),
-    )))
+    ))))
+}
+
+fn unread_log(error: &ScriptError) -> String {
+    format!("; its log was not read, because {error}")
 }
 
 pub(crate) struct Process {
@@ -120,7 +130,7 @@ pub(crate) async fn find_process(machine: &dyn Machine) -> std::io::Result<Optio
 }
 
 /// The start time is the twentieth field after the program's name (proc_pid_stat(5)).
-fn age_seconds(stat: &str, uptime: &str) -> Option<f64> {
+pub(crate) fn age_seconds(stat: &str, uptime: &str) -> Option<f64> {
     let started: f64 = stat.rsplit_once(") ")?.1.split(' ').nth(19)?.parse().ok()?;
     let now: f64 = uptime.split(' ').next()?.parse().ok()?;
     Some(now - started / TICKS_PER_SECOND)
@@ -281,10 +291,13 @@ pub(super) async fn stopped_runtime(
                            on"
     );
     let log = log_lines(machine, unit, &format!("/var/log/{unit}.log"), &pattern).await;
-    let error = log
-        .last()
-        .filter(|line| !line.contains("level=info"))
-        .map(|line| format!("; its last error is: {}", etcd_logs::sanitize(line)));
+    let error = match log {
+        Ok(log) => log
+            .last()
+            .filter(|line| !line.contains("level=info"))
+            .map(|line| format!("; its last error is: {}", etcd_logs::sanitize(line))),
+        Err(error) => Some(unread_log(&error)),
+    };
     let found = Break::new(
         StartFault::RuntimeDown,
         "node",

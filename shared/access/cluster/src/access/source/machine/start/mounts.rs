@@ -7,16 +7,17 @@ use std::path::Path;
 use machine::Machine;
 use model::{Break, Place, Setting, StartFault};
 
-use super::evidence::script_lines;
+use super::evidence::{ScriptError, script_lines};
 
 /// Prints `FILE:LINE:TEXT` for fstab and for the enabled mount units.
-const CONFIGURED: &str = "grep -Hn . /etc/fstab; grep -Hn ^Where= /etc/systemd/system/*.wants/*.mount \
-                          /etc/systemd/system/*.requires/*.mount";
+const CONFIGURED: &str = r#"search() { [ ! -e "$2" ] || grep -Hn "$@" || [ $? = 1 ] || exit; }
+search . /etc/fstab
+for unit in /etc/systemd/system/*.wants/*.mount /etc/systemd/system/*.requires/*.mount; do search ^Where= "$unit"; done"#;
 
 const ACTIVE: &str = "cut -d' ' -f2 /proc/self/mounts | grep -vE \
                       '^/(run|var/lib/kubelet)/.*[0-9a-f]{12}'";
 /// A link into a missing file system has no target, so it is resolved without one.
-pub(crate) const RESOLVE: &str = r#"realpath -m -- "$@""#;
+pub(crate) const RESOLVE: &str = r#"[ $# = 0 ] || realpath -m -- "$@""#;
 /// For each etcd that has a database open in the directory `$1`, prints whether it is the one in `$2`.
 const OPEN: &str = r#"for pid in $(pgrep -x etcd); do for fd in $(find /proc/$pid/fd -lname "${1%/}/member/snap/db"); do
     [ $fd -ef "$2/member/snap/db" ] && echo same || echo other
@@ -27,13 +28,16 @@ pub(crate) async fn examine(
     machine: &dyn Machine,
     directories: &[&str],
     running_in: Option<&str>,
-) -> Option<Break> {
+) -> Result<Option<Break>, ScriptError> {
     let (configured, real) = tokio::join!(
         script_lines(machine, CONFIGURED, &[]),
         script_lines(machine, RESOLVE, directories)
     );
-    let configured = Vec::from_iter(configured.iter().filter_map(|line| mount_point(line)));
-    configured.first()?;
+    let configured = Vec::from_iter(configured?.iter().filter_map(|line| mount_point(line)));
+    if configured.is_empty() {
+        return Ok(None);
+    }
+    let real = real?;
     let paths = Vec::from_iter(
         directories
             .iter()
@@ -50,11 +54,11 @@ pub(crate) async fn examine(
     let open = async {
         match running_in.filter(|_| configured.iter().any(|(point, _)| holds_data(point))) {
             Some(own) => script_lines(machine, OPEN, &[&[own], directories].concat()).await,
-            None => Vec::new(),
+            None => Ok(Vec::new()),
         }
     };
     let (active, open) = tokio::join!(script_lines(machine, ACTIVE, &[]), open);
-    active.first()?;
+    let active = active?;
     let is_active = |point: &str| {
         active
             .iter()
@@ -65,7 +69,7 @@ pub(crate) async fn examine(
         let real = if is_active(&point) {
             None
         } else {
-            script_lines(machine, RESOLVE, &[&point]).await.pop()
+            script_lines(machine, RESOLVE, &[&point]).await?.pop()
         };
         let real = real.as_deref().unwrap_or(&point);
         let found = match is_active(real) {
@@ -75,16 +79,20 @@ pub(crate) async fn examine(
                 "/proc/self/mounts",
                 format!("nothing is mounted at {point:?}"),
             ),
-            true if open == ["other"] => Break::new(
+            true if open.clone()? == ["other"] => Break::new(
                 StartFault::DataHidden,
                 "node",
                 format!("the database that etcd has open is not the one on {point:?}"),
             ),
             true => continue,
         };
-        return Some(found.at(Setting::new("the mount point", &point, Some(place))));
+        return Ok(Some(found.at(Setting::new(
+            "the mount point",
+            &point,
+            Some(place),
+        ))));
     }
-    None
+    Ok(None)
 }
 
 /// Parses a line of [`CONFIGURED`]. The options are not kept, because they can hold a password.

@@ -13,7 +13,7 @@ use model::{
 };
 
 use super::super::storage::{ProcessContext, read_storage};
-use super::evidence::{Files, script_lines};
+use super::evidence::{Files, ScriptError, script_lines};
 use crate::access::nodes::Installation;
 
 /// Takes the data directory, its log directory, a file that a candidate must not be newer than, and more
@@ -21,9 +21,9 @@ use crate::access::nodes::Installation;
 /// first log segment, or has the raft snapshot of term 1 that only a restore writes, or this tool has replaced it.
 const SEARCH: &str = r#"own=$1 log=$2 since=$3
 if ls "$log"/*.wal >&2; then
-    [ -e "$log/0000000000000000-0000000000000000.wal" ] || exit
-    ! ls "$own"/member/snap/0000000000000001-*.snap >&2 || exit
-    ! ls -d "$own"/member.before-*T*Z >&2 || exit
+    [ -e "$log/0000000000000000-0000000000000000.wal" ] || exit 0
+    ! ls "$own"/member/snap/0000000000000001-*.snap >&2 || exit 0
+    ! ls -d "$own"/member.before-*T*Z >&2 || exit 0
 fi
 for d in "${own%/*}" "${own%/*}"/* "$own"/* /var/lib/etcd /var/lib/etcd/* /data/etcd /var/lib/rancher/*/server/db/etcd "$@"; do
     db=$d/member/snap/db
@@ -34,11 +34,14 @@ done | sort -u"#;
 const SET_ASIDE: [&str; 3] = [".before-", "/.kubectl-etcd", "/server/db/etcd-"];
 const MAX_DIRECTORIES: usize = 16;
 
-pub(super) async fn directories(machine: &dyn Machine, arguments: &[&str]) -> Vec<String> {
-    let mut paths = script_lines(machine, SEARCH, arguments).await;
+pub(super) async fn directories(
+    machine: &dyn Machine,
+    arguments: &[&str],
+) -> Result<Vec<String>, ScriptError> {
+    let mut paths = script_lines(machine, SEARCH, arguments).await?;
     paths.retain(|path| !SET_ASIDE.iter().any(|part| path.contains(part)));
     paths.truncate(MAX_DIRECTORIES);
-    paths
+    Ok(paths)
 }
 
 /// Returns the ids in a directory's log, and the entry that its database has for that member.
@@ -60,7 +63,7 @@ pub(super) async fn find(
     installation: Option<&Installation>,
     process: &ProcessObservation,
     context: &ProcessContext,
-) -> Vec<OtherData> {
+) -> Result<Vec<OtherData>, ScriptError> {
     let on_node = |flag| context.host_path(process.config.get(flag)?);
     let own = on_node("data-dir").unwrap_or_default();
     let log = on_node("wal-dir").unwrap_or_else(|| format!("{own}/member/wal"));
@@ -72,10 +75,10 @@ pub(super) async fn find(
     };
     let mut arguments = vec![own.as_str(), &log, &since];
     arguments.extend(mounts(context).into_iter().map(|(source, _)| source));
-    let paths = directories(machine, &arguments).await;
+    let paths = directories(machine, &arguments).await?;
     // A database without its log is damaged data, and not a new directory.
     if !paths.is_empty() && !machine.exists(&log).await && has_members(machine, &own).await {
-        return Vec::new();
+        return Ok(Vec::new());
     }
     let peer_urls = &process.config.urls("initial-advertise-peer-urls");
     let read = |path: String| async move {
@@ -99,11 +102,8 @@ pub(super) async fn find(
             path,
         })
     };
-    join_all(paths.into_iter().map(read))
-        .await
-        .into_iter()
-        .flatten()
-        .collect()
+    let found = join_all(paths.into_iter().map(read)).await;
+    Ok(found.into_iter().flatten().collect())
 }
 
 async fn has_members(machine: &dyn Machine, data_dir: &str) -> bool {

@@ -6,7 +6,7 @@ use machine::{Machine, cri};
 use model::{Break, StartFault};
 
 use super::super::logs::{self, PodLog};
-use super::evidence::{log_lines, recognize};
+use super::evidence::{ScriptError, log_lines, recognize};
 use super::kubelet::{SOURCE, STARTED};
 use crate::access::nodes::Installation;
 
@@ -16,12 +16,15 @@ pub(super) async fn pod_error(
     installation: &Installation,
     manifest: &str,
     log_file: &str,
-) -> Option<(Break, Option<String>)> {
+) -> Result<Option<(Break, Option<String>)>, ScriptError> {
     let starts = logs::pod_logs(machine).await;
     let names = pod_names(installation.config.name(), starts.last());
+    let Some(name) = names.first() else {
+        return Ok(None);
+    };
     let labels = [
         ("io.kubernetes.pod.namespace", "kube-system"),
-        ("io.kubernetes.pod.name", names.first()?),
+        ("io.kubernetes.pod.name", name.as_str()),
         ("io.kubernetes.container.name", "etcd"),
     ];
     let pattern = pattern(&names);
@@ -30,8 +33,14 @@ pub(super) async fn pod_error(
         cri::inspect(machine, &labels),
         log_lines(machine, "kubelet", log_file, &pattern),
     );
-    let edited = file.ok()?.changed();
-    let of_this_kubelet = log.iter().rev().take_while(|line| !line.contains(STARTED));
+    let Ok(edited) = file.map(|file| file.changed()) else {
+        return Ok(None);
+    };
+    let of_this_kubelet = log
+        .iter()
+        .flatten()
+        .rev()
+        .take_while(|line| !line.contains(STARTED));
     // A back-off only follows an error of the container, which the runtime or etcd's log has.
     let errors = Vec::from_iter(
         of_this_kubelet
@@ -43,25 +52,23 @@ pub(super) async fn pod_error(
         .take(3)
         .find(|(found, _)| found.fault != StartFault::StartFailed)
     {
-        return Some((found.clone().indirectly(), value.clone()));
+        return Ok(Some((found.clone().indirectly(), value.clone())));
     }
     let last_run = runtime
         .and_then(|it| it.last_termination)
         .filter(|run| run.finished_at >= Some(edited));
     if let Some(message) = last_run.and_then(|run| run.message) {
-        return Some(recognize(
+        return Ok(Some(recognize(
             "the container runtime",
             &message,
             StartFault::StartFailed,
-        ));
+        )));
     }
+    log?;
     // A kubelet logs many passing errors, so one that is not known counts only if it repeats or etcd never ran.
     let is_lasting = errors.len() > 2 || starts.last().is_none_or(|log| log.modified < edited);
-    if !is_lasting {
-        return None;
-    }
-    let (found, value) = errors.into_iter().next()?;
-    Some((found.of_last_attempt(), value))
+    let last = errors.into_iter().next().filter(|_| is_lasting);
+    Ok(last.map(|(found, value)| (found.of_last_attempt(), value)))
 }
 
 /// The names that the pod may have, the most likely first. The kubelet calls it `etcd-NODE`. kubeadm names

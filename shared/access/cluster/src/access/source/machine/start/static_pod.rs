@@ -7,15 +7,17 @@ use machine::{Machine, cri};
 use model::{Break, Distribution, Setting, StartFault};
 
 use super::super::manifest_folder;
-use super::evidence::{Examined, Files, error_place};
+use super::evidence::{Examined, Files, ScriptError, error_place};
 use super::kubelet::{LOG_FILE, kubelet_break};
 use super::pod_errors::pod_error;
 use crate::access::nodes::Installation;
 
+/// A check that fails is added to `failures`, and the other checks still run.
 pub(super) async fn examine(
     machine: &dyn Machine,
     installation: &Installation,
     is_down: bool,
+    failures: &mut Vec<ScriptError>,
 ) -> Examined {
     let path = installation.file.as_str();
     if let Some(root) = path
@@ -27,12 +29,9 @@ pub(super) async fn examine(
             format!("{root}/agent/logs/kubelet.log"),
         );
         // RKE2 generates the manifest, so it has no line to correct.
-        return Some((
-            pod_error(machine, installation, &manifest, &log)
-                .await
-                .map(|(found, _)| found),
-            Vec::new(),
-        ));
+        let pod = pod_error(machine, installation, &manifest, &log).await;
+        failures.extend(pod.clone().err());
+        return Some((pod.ok()?.map(|(found, _)| found), Vec::new()));
     }
     installation
         .distribution
@@ -50,6 +49,8 @@ pub(super) async fn examine(
         kubelet_break(machine),
         pod_error(machine, installation, model::ACTIVE_MANIFEST, LOG_FILE)
     );
+    failures.extend(kubelet.clone().err().or(pod.clone().err()));
+    let (kubelet, pod) = (kubelet.unwrap_or_default(), pod.unwrap_or_default());
     let named = |name: &str| {
         settings
             .iter()
