@@ -43,6 +43,13 @@ pub fn certificate_facts(der: &[u8]) -> Result<CertificateFacts, String> {
     })
 }
 
+/// The user as which etcd logs in a client with this DER certificate. Like Go, it takes the last common name.
+pub fn common_name(der: &[u8]) -> Option<String> {
+    let (_, certificate) = X509Certificate::from_der(der).ok()?;
+    let name = certificate.subject().iter_common_name().last()?;
+    name.as_str().ok().map(str::to_owned)
+}
+
 fn sha256(bytes: &[u8]) -> String {
     let digest = Sha256::digest(bytes);
     digest.iter().map(|byte| format!("{byte:02x}")).collect()

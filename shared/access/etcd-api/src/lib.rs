@@ -21,7 +21,7 @@ mod tls_probe;
 
 /// For implementations of [`StreamFactory`].
 pub use async_trait::async_trait;
-pub use certificate::certificate_facts;
+pub use certificate::{certificate_facts, common_name};
 pub use client::{EtcdClient, SnapshotStream};
 pub use dial::{Connection, Dialer, Stream, StreamFactory, Tcp};
 pub use endpoint::{Endpoint, is_loopback_or_wildcard};

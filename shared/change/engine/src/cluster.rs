@@ -150,6 +150,11 @@ impl Cluster {
         self.discovery.borrow().as_ref()?.login.clone()
     }
 
+    /// The client certificate that is presented to the members.
+    pub fn client_certificate(&self) -> Option<net::Pem> {
+        self.discovery.borrow().as_ref()?.tls.cert.clone()
+    }
+
     /// The means of asking whether a member would start again.
     pub fn examiner(&self) -> cluster::next_start::Examiner {
         let discovery = self.discovery.borrow();

@@ -2,6 +2,7 @@
 
 //! The decisions behind `recover`: which data to restore, what that may lose, and when to refuse.
 
+mod access;
 mod assess;
 mod blockers;
 mod candidate;
@@ -23,6 +24,7 @@ mod survey;
 #[cfg(test)]
 mod tests;
 
+pub use access::{Access, CertificateLogin};
 pub use candidate::{AppliedState, Candidate, Lineage, Log, LogPosition, Presence, Role};
 pub use choices::choices;
 pub use decision::{BaseData, Evidence, Source};

@@ -50,7 +50,8 @@ pub use file::{check_file, check_streamed};
 pub use files::{Damage, InspectOptions, StartCheck, database_file_size, inspect};
 pub use history::compare_with_log;
 pub use identity::{
-    Alarm, AlarmKind, ConfState, DatabaseState, Identity, Member, read_database_state,
+    AccessChange, Alarm, AlarmKind, ConfState, DatabaseState, Identity, Member, ROOT,
+    read_database_state, root_users,
 };
 pub use layout::{Meta, MetaFault};
 pub use logged_members::logged_members;

@@ -22,13 +22,14 @@ use super::report::{BucketUse, DbState, Sizes};
 use super::source::Source;
 
 /// The buckets whose records are kept in memory, each as a `SmallBucket`, and decoded.
-const METADATA_BUCKETS: [&str; 6] = [
+const METADATA_BUCKETS: [&str; 7] = [
     "meta",
     "members",
     "members_removed",
     "cluster",
     "alarm",
     "auth",
+    "authUsers",
 ];
 
 /// The result of walking the tree of one meta page.

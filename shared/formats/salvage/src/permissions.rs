@@ -8,6 +8,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::io;
 
+use etcd_files::ROOT;
 use etcd_files::format::{KeyValue, Revision};
 use prost::Message;
 
@@ -16,9 +17,6 @@ use crate::finish::required_bucket;
 use crate::keys::{ContentDigest, KeyId};
 use crate::request::Request;
 use crate::salvage::Salvage;
-
-/// The name of both the user and the role that have every permission.
-const ROOT: &[u8] = b"root";
 
 /// `etcdserverpb.InternalRaftRequest`, with only the fields that the permission checks depend on.
 #[derive(Message)]
@@ -32,8 +30,8 @@ struct SentRequest {
 /// `etcdserverpb.RequestHeader`.
 #[derive(PartialEq, Message)]
 struct Header {
-    #[prost(bytes = "vec", tag = "2")]
-    user: Vec<u8>,
+    #[prost(string, tag = "2")]
+    user: String,
 }
 
 /// `etcdserverpb.TxnRequest`.
@@ -63,15 +61,8 @@ struct Put {
     returns_previous: bool,
 }
 
-/// `authpb.User`.
-#[derive(Message)]
-struct User {
-    #[prost(bytes = "vec", repeated, tag = "3")]
-    roles: Vec<Vec<u8>>,
-}
-
 /// Returns the user who sent `request`, if etcd's patch releases check its permissions differently.
-fn affected_user(request: &[u8]) -> Option<Vec<u8>> {
+fn affected_user(request: &[u8]) -> Option<String> {
     let request = SentRequest::decode(request).ok()?;
     let Transaction { success, failure } = request.transaction?;
     let is_affected = success.into_iter().chain(failure).any(|operation| {
@@ -82,6 +73,16 @@ fn affected_user(request: &[u8]) -> Option<Vec<u8>> {
 }
 
 impl Salvage {
+    /// The users that have the role `root` before the replay.
+    pub fn root_users(&self) -> BTreeSet<String> {
+        etcd_files::root_users(&self.plan.buckets.get("authUsers"))
+    }
+
+    /// Whether the replay may enable authentication, or change users or roles.
+    pub fn replays_auth_changes(&self) -> bool {
+        self.replayed_requests().any(Request::changes_auth)
+    }
+
     /// Returns the keys of the transactions that releases check differently, unless a put in the `replayed`
     /// database shows that the transaction succeeded.
     pub(crate) fn possibly_denied_keys(&self, replayed: &BoltFile) -> io::Result<BTreeSet<KeyId>> {
@@ -120,11 +121,7 @@ impl Salvage {
             return Ok(affected);
         };
         let mut is_enabled = self.is_auth_enabled();
-        let mut administrators = self.plan.buckets.get("authUsers");
-        administrators.retain(|_, user| {
-            User::decode(user.as_slice())
-                .is_ok_and(|user| user.roles.iter().any(|role| role == ROOT))
-        });
+        let mut administrators = self.root_users();
         for entry in entries {
             if let Request::Auth { enables, .. } = entry.request {
                 // A request to disable authentication can fail, and any other change can revoke a role.
@@ -134,7 +131,7 @@ impl Salvage {
                 && !entry.request.writes().is_empty()
                 && let Some(user) = affected_user(&log.load(entry)?.data)
                 && user != ROOT
-                && !administrators.contains_key(&user)
+                && !administrators.contains(&user)
             {
                 affected.push(&entry.request);
             }

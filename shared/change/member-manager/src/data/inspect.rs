@@ -246,7 +246,10 @@ fn record_entry(view: &mut DataView, stat: &Stat, paths: &DataPaths) {
         view.set_aside.push(path.clone());
     }
     let Some(wal) = &paths.wal_dir else { return };
-    if names::is_set_aside_path(path, wal) {
+    let is_scratch = paths
+        .wal_scratch()
+        .is_some_and(|scratch| names::is_set_aside_path(path, &scratch));
+    if is_scratch || names::is_set_aside_path(path, wal) {
         view.set_aside.push(path.clone());
     }
     if path.starts_with(&format!("{wal}/")) {

@@ -134,12 +134,22 @@ impl DataPaths {
             .map_or_else(|| self.data_dir.clone(), |name| self.in_data_dir(name))
     }
 
-    /// The renames that put the data directory `restored` in place, once the old data is set aside.
-    pub fn renames_from(&self, restored: &str) -> Vec<(String, String)> {
-        let wal = self
-            .wal_dir
-            .clone()
-            .map(|it| (format!("{restored}/member/wal"), it));
+    /// The name, without its stamp, of the directory in which a recovery prepares a separate WAL. It is beside
+    /// the WAL directory, because a rename cannot cross file systems.
+    pub(super) fn wal_scratch(&self) -> Option<String> {
+        let (parent, name) = self.wal_dir.as_deref()?.rsplit_once('/')?;
+        Some(format!("{parent}/{}-{name}", crate::RECOVERY_DIRECTORY))
+    }
+
+    /// Where the recovery with this `stamp` prepares a separate WAL.
+    pub fn restored_wal(&self, stamp: &str) -> Option<String> {
+        Some(super::names::set_aside_path(&self.wal_scratch()?, stamp))
+    }
+
+    /// The renames that put the data directory `restored` and the WAL in [`Self::restored_wal`] in place, once
+    /// the old data is set aside. The WAL comes first, because its cluster id tells a resumed run what it finds.
+    pub fn renames_from(&self, restored: &str, stamp: &str) -> Vec<(String, String)> {
+        let wal = self.restored_wal(stamp).zip(self.wal_dir.clone());
         let rest = if self.nested_in.is_some() {
             restored.to_owned()
         } else {
@@ -210,6 +220,14 @@ mod tests {
         assert_eq!(paths.member_dir(), "/var/lib/rancher/etcd/member");
         assert_eq!(paths.wal(), "/wal/etcd");
         assert_eq!(paths.wal_parent().as_deref(), Some("/wal"));
+        assert_eq!(
+            paths.renames_from("/new", "STAMP"),
+            [
+                ("/wal/.kubectl-etcd-recover-etcd.before-STAMP", "/wal/etcd"),
+                ("/new/member", "/var/lib/rancher/etcd/member"),
+            ]
+            .map(|(from, to)| (from.to_owned(), to.to_owned()))
+        );
         let config =
             EtcdConfig::from_command(["etcd", "--data-dir=/d", "--wal-dir=/d/member/wal"], []);
         assert_eq!(

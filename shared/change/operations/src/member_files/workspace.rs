@@ -42,6 +42,8 @@ pub(crate) struct Workspace {
     /// The directory in which a recovery prepares the new data. Its name must end in `.before-TIMESTAMP`,
     /// because the node helper refuses to delete any other directory.
     pub scratch_dir: String,
+    /// The directory in which a recovery prepares the new WAL, if the member has a separate WAL directory.
+    pub wal_scratch_dir: Option<String>,
 }
 
 impl Workspace {
@@ -50,6 +52,7 @@ impl Workspace {
         Self {
             machine,
             host,
+            wal_scratch_dir: paths.restored_wal(stamp),
             paths,
             scratch_dir,
         }
@@ -122,6 +125,9 @@ impl Workspace {
     }
 
     pub(crate) async fn remove_scratch(&self) -> Result<(), ShownError> {
+        if let Some(directory) = &self.wal_scratch_dir {
+            self.run_helper(&["remove-aside", directory]).await?;
+        }
         self.run_helper(&["remove-aside", &self.scratch_dir]).await
     }
 

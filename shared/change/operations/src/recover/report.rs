@@ -110,10 +110,18 @@ impl Recovery {
                 && (member.record.role != Role::Removed || member.node.is_some())
         });
         let count = pluralize(members.len() as u64, "member");
-        let old_data = format!(
+        let mut old_data = format!(
             "{} in the data directory of each member that had any",
             self.old_data_name()
         );
+        if self
+            .reached_nodes()
+            .any(|(_, node)| node.view.data.wal_dir.is_some())
+        {
+            let stamp = &self.record.stamp;
+            old_data +=
+                &format!("; a separate log is at its old path, with the suffix .before-{stamp}");
+        }
         let kubernetes = self.record.kubernetes.clone().unwrap_or_default();
         let schema = "kubectl-etcd/recover-report/v1";
         Ok(Report {

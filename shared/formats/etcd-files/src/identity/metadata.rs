@@ -2,6 +2,8 @@
 
 //! Decodes the members, versions and raft position from a database's metadata buckets.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::alarm::Alarm;
@@ -32,6 +34,9 @@ pub struct Identity {
     pub conf_state: Option<ConfState>,
     pub alarms: Vec<Alarm>,
     pub auth_is_enabled: bool,
+    /// The users that have the role `root`.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub root_users: BTreeSet<String>,
     /// The number of leases.
     pub leases: u64,
 }
@@ -120,6 +125,9 @@ pub(crate) fn read_identity<'a>(
         auth_is_enabled: bucket("auth")
             .and_then(|auth| auth.get(b"authEnabled".as_slice()))
             .is_some_and(|value| value.as_slice() == [1]),
+        root_users: bucket("authUsers")
+            .map(super::root_users)
+            .unwrap_or_default(),
         leases,
     };
     // A newer `etcdutl snapshot restore` writes these keys too, and etcd 3.4 then never updates them.

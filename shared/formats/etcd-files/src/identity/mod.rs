@@ -6,6 +6,7 @@ mod alarm;
 mod metadata;
 mod remote;
 mod small_bucket;
+mod users;
 
 pub use alarm::{Alarm, AlarmKind};
 pub(crate) use metadata::read_identity;
@@ -13,3 +14,4 @@ pub use metadata::{ConfState, Identity, Member};
 pub(crate) use remote::lacks_key_bucket;
 pub use remote::{DatabaseState, read_database_state};
 pub(crate) use small_bucket::{SmallBucket, SmallBucketSink};
+pub use users::{AccessChange, ROOT, root_users};

@@ -12,6 +12,7 @@ use super::record::{RecordKind, State};
 use super::report::{EntryPosition, WalReport};
 use super::scan::WalScan;
 use super::segment::parse_segment_name;
+use crate::AccessChange;
 use crate::raft_snapshot::RaftSnapshot;
 
 /// How a copy of a WAL can be replayed to its last entry.
@@ -28,6 +29,8 @@ pub struct WalReplay {
     pub commit_record: Vec<u8>,
     /// The last entry with a password that only etcd 3.5 and later can replay.
     pub last_hashed_password: Option<u64>,
+    /// The requests that change who has every permission, each with its index.
+    pub access_changes: Vec<(u64, AccessChange)>,
 }
 
 /// A point at which etcd can start reading a WAL.
@@ -90,6 +93,7 @@ impl WalReplay {
             has_full_history: !is_restored && starts.iter().any(|start| start.index == 0),
             starts,
             last_hashed_password: scan.last_hashed_password,
+            access_changes: scan.access_changes.clone(),
             commit_record,
         })
     }

@@ -13,6 +13,7 @@ use super::messages::AuthChange;
 use super::record::{FullEntry, RecordKind, SnapshotRecord, State};
 use super::report::{EntryPosition, WalReport};
 use super::segment::parse_segment_name;
+use crate::AccessChange;
 use crate::read_ahead::ReadAheadBuffer;
 use crate::source::FileSource;
 
@@ -28,6 +29,7 @@ pub struct WalScan {
     pub(super) first_segment: usize,
     /// The index of the last entry with a hashed password, which etcd 3.4 cannot replay.
     pub(super) last_hashed_password: Option<u64>,
+    pub(super) access_changes: Vec<(u64, AccessChange)>,
 }
 
 impl WalScan {
@@ -93,12 +95,19 @@ impl WalScan {
             crc: 0,
             first_segment: 0,
             last_hashed_password: None,
+            access_changes: Vec::new(),
         }
     }
 
     pub(crate) fn add_entry(&mut self, entry: &FullEntry) -> io::Result<()> {
         let (index, term, data) = (entry.index, entry.term, entry.data.as_slice());
         let is_member_change = entry.kind == ENTRY_CONF_CHANGE;
+        // A new leader's entry replaces the one at its index, and all later ones.
+        let kept = self.access_changes.partition_point(|(at, _)| *at < index);
+        self.access_changes.truncate(kept);
+        if !is_member_change && let Some(change) = AccessChange::parse(data) {
+            self.access_changes.push((index, change));
+        }
         let is_internal = is_member_change || self.note_request(entry);
         // `Generic` entries identify no cluster, because unrelated clusters can write identical ones.
         let kind = if data.is_empty() || term == BOOTSTRAP_TERM {

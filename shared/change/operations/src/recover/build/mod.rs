@@ -5,6 +5,7 @@
 pub(super) mod builder;
 pub(super) mod programs;
 pub(super) mod replay;
+mod replay_login;
 pub(super) mod restore;
 pub(super) mod result;
 pub(super) mod salvaging;

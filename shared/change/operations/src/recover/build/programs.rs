@@ -47,6 +47,8 @@ pub(crate) struct Programs {
     pub can_restore_on_node: bool,
     /// The flags with which the replaying etcd accepts everything that the members accepted.
     pub etcd_flags: Vec<String>,
+    /// See [`ReplayRequirements::needs_certificate`].
+    pub replay_needs_certificate: bool,
 }
 
 /// Returns why a program ended: its fatal log line, or else its last line.
@@ -67,6 +69,8 @@ pub(crate) struct ReplayRequirements {
     pub may_replay: bool,
     /// Whether the peers need a certificate, or there have never been any.
     pub cannot_reach_peers: bool,
+    /// Whether the replayed data may demand a login, although the user gave no password.
+    pub needs_certificate: bool,
     /// Whether the replayed part of the WAL adds a learner.
     pub replays_a_learner: bool,
     /// The minimum etcd version, if any. An older etcd would misread the authentication data in the WAL.
@@ -181,6 +185,7 @@ impl Programs {
             restore,
             can_restore_on_node: tool_can_bump && can_inspect,
             etcd_flags,
+            replay_needs_certificate: needs.needs_certificate,
         })
     }
 }

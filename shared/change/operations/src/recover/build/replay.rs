@@ -20,6 +20,7 @@ use salvage::{REPLAY_FLAGS, REPLAY_SOCKET, STAGED_DATABASE};
 
 use super::builder::Builder;
 use super::programs::exit_reason;
+use super::replay_login::ReplayTls;
 use crate::member_files::files::ListedFile;
 use crate::member_files::workspace::Host;
 use crate::member_files::workspace::{Workspace, with_io_timeout};
@@ -174,11 +175,18 @@ impl Builder<'_> {
         // list, and a later recovery reads the members from that list.
         let log_owner = self.source.and_then(|source| source.log);
         let name = log_owner.map(|owner| format!("--name={}", self.members[owner].name()));
+        let tls = if self.programs.replay_needs_certificate {
+            ReplayTls::install(workspace).await?
+        } else {
+            ReplayTls::off()
+        };
         let mut arguments: Vec<&str> = REPLAY_FLAGS.to_vec();
+        arguments.extend(tls.etcd_flags.iter().map(String::as_str));
         arguments.push(&data_dir);
         arguments.extend(self.programs.etcd_flags.iter().map(String::as_str));
         arguments.extend(name.as_deref());
-        let work = async { use_client(self.replayed_client(workspace, last_index).await?).await };
+        let work =
+            async { use_client(self.replayed_client(workspace, &tls, last_index).await?).await };
         tokio::select! {
             output = self.programs.etcd.run(workspace, &workspace.scratch_dir, &arguments) => {
                 Err(workspace.error("replay the log", exit_reason(output)))
@@ -191,19 +199,14 @@ impl Builder<'_> {
     async fn replayed_client(
         &self,
         workspace: &Workspace,
+        tls: &ReplayTls,
         last_index: u64,
     ) -> Result<EtcdClient, ShownError> {
         let socket = ReplaySocket::new(workspace);
         let timeout = Duration::from_secs(30);
-        // The socket has no TLS. This setting only avoids loading the system's certificates.
-        let no_certificates = net::TlsMaterial {
-            insecure: true,
-            ..Default::default()
-        };
-        let tls = Arc::new(net::client_config(&no_certificates)?);
-        let dialer = Dialer::new(tls, timeout).with_tunnel(Arc::new(socket));
-        // The address is a placeholder, because the dialer always opens the socket.
-        let endpoint = Endpoint::parse("http://replay:2379", /* default_tls */ false)?;
+        let config = Arc::new(net::client_config(&tls.client)?);
+        let dialer = Dialer::new(config, timeout).with_tunnel(Arc::new(socket));
+        let endpoint = Endpoint::parse(tls.url(), /* default_tls */ false)?;
         let replayed = self.context.wait_for("replaying the log", async || {
             let client = EtcdClient::connect(&dialer, &endpoint, timeout).await?;
             // etcd answers nothing, not even with a denial, until it has replayed the WAL.

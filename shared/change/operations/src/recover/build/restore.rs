@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
 use etcd_files::DatabaseSummary;
+use indicatif::ProgressBar;
 use model::{ClusterId, REVISION_BUMP};
 use recovery::{AppliedState, BaseData, Source};
 use salvage::{STAGED_DATABASE, write_bumped_snapshot};
@@ -140,10 +141,10 @@ impl Builder<'_> {
             }
         }
         let (_, workspace) = self.first_member().node_and_workspace()?;
-        copy_old_ownership(workspace).await?;
+        let wal = move_wal_to_its_disk(workspace).await?;
+        copy_old_ownership(workspace, &wal).await?;
         // The new cluster id is at the start of the first WAL segment, which has sequence number and index 0.
-        let segment = format!("{RESTORED_MEMBER_DIR}/wal/{0:016x}-{0:016x}.wal", 0);
-        let segment = workspace.scratch_path(&segment);
+        let segment = format!("{wal}/{0:016x}-{0:016x}.wal", 0);
         let head = workspace.machine.read_range(&segment, 0, 4096).await;
         let identity = head
             .and_then(|head| etcd_files::parse_wal_identity(&head).map_err(std::io::Error::other))
@@ -282,9 +283,29 @@ impl Builder<'_> {
     }
 }
 
-/// Gives the restored files the owner and SELinux label of the old ones, and syncs them. They hold
-/// every Secret, so only the owner gets access, whatever the old modes were.
-async fn copy_old_ownership(workspace: &Workspace) -> Result<(), ShownError> {
+/// Moves the restored WAL beside the member's separate WAL directory, if it has one. Returns where the WAL is.
+async fn move_wal_to_its_disk(workspace: &Workspace) -> Result<String, ShownError> {
+    let restored = workspace.scratch_path(&format!("{RESTORED_MEMBER_DIR}/wal"));
+    let Some(target) = &workspace.wal_scratch_dir else {
+        return Ok(restored);
+    };
+    let recreate = ["remove-aside", target, "--", "mkdir", target];
+    workspace.run_helper(&recreate).await?;
+    for (name, metadata) in workspace.list_files(&restored).await? {
+        let (from, to) = (format!("{restored}/{name}"), format!("{target}/{name}"));
+        workspace
+            .copy(&from, metadata.size_bytes, &to, &ProgressBar::hidden())
+            .await?;
+    }
+    // A second log in the data directory would become outdated, and could be taken for the member's own.
+    let spent = workspace.scratch_path("copied-wal");
+    workspace.run_helper(&["rename", &restored, &spent]).await?;
+    Ok(target.clone())
+}
+
+/// Gives the restored files, whose WAL is in `wal`, the owner and SELinux label of the old ones, and syncs
+/// them. They hold every Secret, so only the owner gets access, whatever the old modes were.
+async fn copy_old_ownership(workspace: &Workspace, wal: &str) -> Result<(), ShownError> {
     let paths = &workspace.paths;
     let old_directory = match workspace.metadata(&paths.member_dir()).await? {
         Some(_) => paths.member_dir(),
@@ -294,20 +315,28 @@ async fn copy_old_ownership(workspace: &Workspace) -> Result<(), ShownError> {
         Some(_) => paths.database(),
         None => old_directory.clone(),
     };
-    // The helper's `like A B` gives B the owner and label of A. The empty name is the member directory.
-    let directories = ["/snap", "/wal", ""]
-        .map(|name| workspace.scratch_path(&format!("{RESTORED_MEMBER_DIR}{name}")));
-    let listings =
-        futures_util::future::try_join_all(directories.iter().map(|it| workspace.list_files(it)))
-            .await?;
+    // Another disk can have another label.
+    let (old_wal_directory, old_wal_file) = match &paths.wal_dir {
+        Some(old) if workspace.metadata(old).await?.is_some() => (old, old),
+        _ => (&old_directory, &old_file),
+    };
+    let member = workspace.scratch_path(RESTORED_MEMBER_DIR);
+    let directories = [
+        (format!("{member}/snap"), &old_directory, &old_file),
+        (wal.to_owned(), old_wal_directory, old_wal_file),
+        (member, &old_directory, &old_file),
+    ];
+    let listings = directories
+        .iter()
+        .map(|(new, ..)| workspace.list_files(new));
+    let listings = futures_util::future::try_join_all(listings).await?;
+    // The helper's `like A B` gives B the owner and label of A.
     let mut pairs = Vec::new();
-    for (directory, files) in directories.into_iter().zip(listings) {
-        pairs.extend(
-            files
-                .iter()
-                .map(|(file, _)| (&old_file, format!("{directory}/{file}"))),
-        );
-        pairs.push((&old_directory, directory));
+    for ((directory, like_directory, like_file), files) in directories.into_iter().zip(listings) {
+        for (file, _) in files {
+            pairs.push((like_file, format!("{directory}/{file}")));
+        }
+        pairs.push((like_directory, directory));
     }
     // In a pod, the helper already runs as etcd's user, and may not change an owner.
     let commands = Vec::from_iter(pairs.iter().map(|(old, new)| {

@@ -9,7 +9,7 @@ use recovery::gate::Ledger;
 use recovery::{BaseData, Loss};
 
 use super::restore::IMPLAUSIBLE_REVISION;
-use crate::member_files::files::local_error;
+use crate::member_files::files::{check_database, local_error};
 use crate::member_files::losses;
 use crate::recover::Recovery;
 use crate::recover::record::RecoveredData;
@@ -47,6 +47,14 @@ impl Recovery {
                 (snapshot, revision, None)
             }
         };
+        // The plan could only predict which of the log's changes to users etcd had accepted.
+        if self.programs.replay_needs_certificate {
+            let result = match &self.replayed_summary {
+                Some(replayed) => replayed,
+                None => &check_database(&snapshot, &self.context).await?,
+            };
+            self.login_refusal_for(result).map_or(Ok(()), refuse)?;
+        }
         let differences = self
             .gate()
             .compare_with_result(&mut evidence, source, &snapshot, revision)

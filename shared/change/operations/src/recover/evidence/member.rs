@@ -27,6 +27,8 @@ use crate::recover::Recovery;
 use crate::recover::record::MemberRecord;
 use crate::recover::source::distributions;
 
+const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
+
 #[derive(Default)]
 pub(crate) struct Member {
     /// The part that is stored for `resume`.
@@ -70,6 +72,14 @@ pub(crate) fn with_advertised_urls(
 }
 
 impl Node {
+    pub fn quota_bytes(&self) -> u64 {
+        match self.view.settings.get("quota-backend-bytes") {
+            None | Some("0") => DEFAULT_QUOTA_BYTES,
+            // A negative value turns the quota off.
+            Some(text) => text.parse().unwrap_or(u64::MAX),
+        }
+    }
+
     pub async fn refresh(&mut self) -> Result<(), ShownError> {
         self.manager.clear_cache();
         self.view = self.manager.observe().await?;

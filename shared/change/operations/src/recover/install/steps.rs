@@ -201,7 +201,7 @@ impl Recovery {
         }
         let new = workspace
             .paths
-            .renames_from(&workspace.scratch_path("restored"));
+            .renames_from(&workspace.scratch_path("restored"), &self.record.stamp);
         let commands = Vec::from_iter(
             old.iter()
                 .chain(&new)

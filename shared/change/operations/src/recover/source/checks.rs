@@ -235,40 +235,24 @@ impl Recovery {
             let copied_log_bytes = if replays_here { log_bytes } else { 0 };
             // The database exists twice while it is restored or received.
             let needed = 2 * database_bytes + NEW_LOG_BYTES + copied_log_bytes;
-            if view.data.free_bytes < needed && !self.context.options.overrides(RefusalId::NoRoom) {
-                return refuse(Refusal::new(
-                    RefusalId::NoRoom,
-                    format!(
-                        "{} needs {} beside its data, but only {} is free",
-                        view.place,
-                        human_bytes(needed as i64),
-                        human_bytes(view.data.free_bytes as i64)
-                    ),
-                    "free some space on that file system. The old data is kept, so its space cannot be reused",
-                ));
+            let mut disks = vec![("its data", view.data.free_bytes, needed)];
+            if let Some(free) = view.data.wal_free_bytes {
+                disks.push(("its write-ahead log", free, NEW_LOG_BYTES));
             }
-        }
-        Ok(())
-    }
-
-    /// Refuses if the etcd that replays the WAL needs a password and none was given. That etcd runs without
-    /// TLS, so a client certificate cannot log in.
-    pub(crate) fn check_login(&self) -> Result<(), Failure> {
-        let mut identities = (self.databases().chain(&self.snapshot_summary))
-            .flat_map(|database| &database.identity);
-        let needs_login = match self.salvage() {
-            Some(salvage) => salvage.needs_replay() && salvage.is_auth_enabled(),
-            None => {
-                self.source.is_some_and(|source| source.log.is_some())
-                    && identities.any(|identity| identity.auth_is_enabled)
+            for (contents, free, needed) in disks {
+                if free < needed && !self.context.options.overrides(RefusalId::NoRoom) {
+                    return refuse(Refusal::new(
+                        RefusalId::NoRoom,
+                        format!(
+                            "{} needs {} beside {contents}, but only {} is free",
+                            view.place,
+                            human_bytes(needed as i64),
+                            human_bytes(free as i64)
+                        ),
+                        "free some space on that file system. The old data is kept, so its space cannot be reused",
+                    ));
+                }
             }
-        };
-        if needs_login && self.context.cluster.login().is_none() {
-            return refuse(Refusal::new(
-                RefusalId::CannotRecoverHere,
-                "etcd's authentication is enabled, and no user was given",
-                "add `--user root`",
-            ));
         }
         Ok(())
     }

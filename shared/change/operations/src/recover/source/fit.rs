@@ -14,8 +14,6 @@ use super::plan::Plan;
 use crate::recover::Recovery;
 use crate::recover::record::KubernetesRestore;
 
-const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
-
 impl Recovery {
     pub(crate) async fn api_servers(&self) -> ApiServers {
         // RKE2 and k3s write the certificates and keys again from the restored data.
@@ -103,11 +101,7 @@ impl Recovery {
     fn etcd_problem(&self) -> Option<(String, String)> {
         let backup = self.snapshot_summary.as_ref()?;
         for (_, node) in self.reached_nodes() {
-            let quota = match node.view.settings.get("quota-backend-bytes") {
-                None | Some("0") => DEFAULT_QUOTA_BYTES,
-                // A negative value turns the quota off.
-                Some(text) => text.parse().unwrap_or(u64::MAX),
-            };
+            let quota = node.quota_bytes();
             if backup.used_bytes >= quota {
                 let [size, quota] =
                     [backup.used_bytes, quota].map(|it| human_bytes(it.cast_signed()));
@@ -120,11 +114,12 @@ impl Recovery {
                 ));
             }
         }
-        if backup.identity.as_ref()?.auth_is_enabled
-            && self.context.cluster.settings().login.is_none()
-        {
-            return Some(("the backup has etcd's authentication enabled, with its own users".to_owned(), "Add `--user root` with the backup's password. If this cluster uses authentication too, first give its root the same password.".to_owned()));
-        }
-        None
+        let refusal = self.login_refusal_for(backup)?;
+        let sentence = "the backup has etcd's authentication enabled, with its own users";
+        let remedy = format!(
+            "Log in as one of them: {}. If this cluster uses authentication too, that login must also work here.",
+            refusal.remedy
+        );
+        Some((sentence.to_owned(), remedy))
     }
 }

@@ -8,4 +8,5 @@ pub(super) mod checks;
 pub(super) mod distributions;
 mod fit;
 pub(super) mod histories;
+mod login;
 pub(super) mod plan;

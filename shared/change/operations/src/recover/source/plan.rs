@@ -126,7 +126,7 @@ impl Recovery {
         self.check_snapshot_version()?;
         self.check_backup_fits(plan).await?;
         self.check_space(source)?;
-        self.check_login()?;
+        self.check_login(source)?;
         self.check_restore_token().await?;
         let _progress = self.context.progress("looking for etcd's binaries", None);
         let needs = self.replay_requirements(source, &evidence);
@@ -156,6 +156,7 @@ impl Recovery {
         ReplayRequirements {
             may_replay: source.log.is_some() || source.base != BaseData::Snapshot,
             cannot_reach_peers: has_never_had_peers || urls.all(|url| url.starts_with("https://")),
+            needs_certificate: self.replay_needs_certificate(source),
             replays_a_learner: self.replays_a_learner(source, evidence.base(source)),
             stored_version: self
                 .databases()
@@ -280,8 +281,7 @@ impl Recovery {
     }
 
     /// Returns the position of the member that starts the new cluster. Prefers the oldest etcd version, which
-    /// the others can join, and then the node that has the source's database. A member whose `--wal-dir`
-    /// is outside its data directory is excluded, because a rename may not reach that.
+    /// the others can join, and then the node that has the source's database.
     fn choose_first_member(&self, source: Source) -> Result<usize, Failure> {
         let ranks = self.reached_nodes().filter_map(|(position, node)| {
             let (member, view) = (&self.members[position], &node.view);
@@ -294,20 +294,14 @@ impl Recovery {
                 lacks_database,
                 position,
             );
-            (rejoins(member)
-                && view
-                    .data
-                    .wal_dir
-                    .as_ref()
-                    .is_none_or(|it| it.starts_with(&format!("{}/", view.data.data_dir))))
-            .then_some(rank)
+            rejoins(member).then_some(rank)
         });
         match ranks.min() {
             Some((.., position)) => Ok(position),
             None => refuse(Refusal::new(
                 RefusalId::CannotRecoverHere,
-                "the new cluster needs a first member that is a reachable voter without a `--wal-dir` outside its data directory",
-                "on one voter, stop etcd, move its log to member/wal in its data directory and remove `--wal-dir` from its settings",
+                "the new cluster needs a first member, but the node of no voter was reached",
+                "add `--ssh USER@HOST` or `--docker-host URL` for the node of a voter",
             )),
         }
     }
