@@ -9,15 +9,15 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use base::error::ShownError;
-use engine::journal::{Event, Run, load_runs};
+use engine::journal::{Run, load_runs};
 use engine::run::execute;
-use engine::{Cluster, Failure, lock};
+use engine::{Cluster, Failure};
 use etcd_api::{Endpoint, EtcdClient};
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use member_manager::MemberDefinition;
 use member_manager::view::RuntimeState;
-use model::{AlarmKind, Observation, REVISION_BUMP};
+use model::{Observation, REVISION_BUMP};
 use planner::RefusalId;
 use salvage::STAGED_DATABASE;
 
@@ -127,36 +127,6 @@ impl Recovery {
             )));
         }
         Ok((client, header.revision))
-    }
-
-    /// Clears the alarms, which are restored with the data and block every write.
-    async fn enable_writes(&self, client: &EtcdClient, revision: i64) -> Result<(), ShownError> {
-        let alarms = client.alarms().await?;
-        if alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace) {
-            // The defragmentation needs the space of the scratch directory.
-            self.builder().save_and_remove_scratch().await?;
-            let _progress = self.context.progress("defragmenting the database", None);
-            // Wait for the compaction that the restore has scheduled. The result is ignored, because etcd
-            // rejects this request as a duplicate of that compaction.
-            let _ = client.compact(revision).await;
-            client.defragment().await?;
-        }
-        for alarm in alarms {
-            client.disarm(alarm).await?;
-            self.context.write_event(Event::Disarmed {
-                id: alarm.member_id,
-            })?;
-        }
-        // Test a write by taking and releasing this tool's lock in etcd. The restored data may contain the
-        // lock of an earlier run, so the lock is released whoever holds it.
-        let written = async {
-            lock::take(client, &self.context.lock_holder, &[]).await?;
-            lock::release(client, |_| true).await
-        };
-        written.await.map_err(|error| match lock::writes_are_forbidden(&error) {
-            true => ShownError::from(error).with_hint("the data exceeds etcd's quota even after compaction. Delete keys or raise `--quota-backend-bytes` on every member"),
-            false => error.into(),
-        })
     }
 
     /// Stops the old members after an interruption. A member whose WAL has changed may have accepted writes,

@@ -8,3 +8,4 @@ pub(super) mod lost_member;
 pub(super) mod rancher;
 pub(super) mod rollback;
 pub(super) mod steps;
+mod writes;
