@@ -125,6 +125,7 @@ impl Survey<'_> {
                 candidate.problems.push(problem.to_owned());
             }
         }
+        self.note_uncompared_databases(&mut candidates);
         candidates
     }
 

@@ -7,7 +7,7 @@
 //! `Survey::members`. The *reference* is the member given with `--source`, or else the most advanced one.
 //! `Lineage::Same` means that a member's WAL overlaps the reference's and does not contradict it.
 
-use etcd_files::RecentRecords;
+use etcd_files::{RecentRecords, RecordComparison};
 use model::MemberId;
 
 use super::candidate::{AppliedState, Candidate, Lineage};
@@ -78,8 +78,30 @@ impl Survey<'_> {
     }
 
     fn have_conflicting_records(&self, a: usize, b: usize) -> bool {
-        let records = self.trusted_records(a).zip(self.trusted_records(b));
-        records.is_some_and(|(a, b)| a.conflict_with(b))
+        self.compare_records(a, b) == Some(RecordComparison::Different)
+    }
+
+    fn compare_records(&self, a: usize, b: usize) -> Option<RecordComparison> {
+        Some(self.trusted_records(a)?.compare(self.trusted_records(b)?))
+    }
+
+    /// Says for each pair of databases of one history if their older records could not be compared.
+    pub(super) fn note_uncompared_databases(&self, candidates: &mut [Candidate]) {
+        let compared = self.member_indexes_where(|at, _| candidates[at].history == Lineage::Same);
+        for &at in &compared {
+            let mut names = Vec::new();
+            for &other in compared.iter().filter(|other| **other < at) {
+                if self.compare_records(at, other) == Some(RecordComparison::NotCompared) {
+                    names.push(self.members[other].name.as_str());
+                }
+            }
+            if !names.is_empty() {
+                candidates[at].problems.push(format!(
+                    "its older records were not compared with those of {}, because the databases were compacted at different revisions or are too far apart",
+                    names.join(", ")
+                ));
+            }
+        }
     }
 
     /// Omits a database that a CORRUPT alarm names, because a conflict with it says nothing about the other.
@@ -222,6 +244,26 @@ mod tests {
         Survey {
             members: vec![a, b],
             ..Survey::default()
+        }
+    }
+
+    #[test]
+    fn records_that_cannot_be_compared_are_reported() {
+        let log = log(false);
+        let records = |compact_revision: i64| -> RecentRecords {
+            let newest = serde_json::json!([{"revision": [9, 0], "checksum": 1}]);
+            let fields = serde_json::json!({"newest": newest, "sum": 1, "compact_revision": compact_revision});
+            serde_json::from_value(fields).unwrap()
+        };
+        for (compact_revision, is_reported) in [(0, false), (5, true)] {
+            let (ours, theirs) = (records(0), records(compact_revision));
+            let mut survey = survey(member(&log, 16, 9), member(&log, 16, 9));
+            survey.members[0].recent_records = Some(&ours);
+            survey.members[1].recent_records = Some(&theirs);
+            let evidence = survey.evidence();
+            let problems = evidence.candidates[1].problems.join(". ");
+            assert_eq!(problems.contains("not compared"), is_reported, "{problems}");
+            assert!(!evidence.databases_disagree);
         }
     }
 

@@ -59,7 +59,7 @@ pub use meta_pages::MetaPage;
 pub use mvcc::{HashKv, HashOptions, HashOutcome, KeyContent, PrefixUse, Resource};
 pub use progress::{CheckPhase, Progress};
 pub use raft_snapshot::RaftSnapshot;
-pub use recent_records::RecentRecords;
+pub use recent_records::{RecentRecords, RecordComparison};
 pub use report::{
     BucketUse, DbReport, DbState, FilesKind, FilesReport, LostData, LostResource, OlderState, Sizes,
 };

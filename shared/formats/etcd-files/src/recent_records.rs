@@ -30,6 +30,16 @@ pub struct RecentRecords {
     compact_revision: Option<i64>,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordComparison {
+    Equal,
+    /// The databases store different records for the same revision.
+    Different,
+    /// No difference was found, but the sums of the older records cannot be compared: the databases were
+    /// compacted at different revisions, or are too far apart.
+    NotCompared,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Record {
     /// The main revision and the sub revision.
@@ -62,19 +72,30 @@ impl RecentRecords {
         (read_metas(database) == metas).then_some(records)
     }
 
-    /// Whether the two databases store different records for the same revision.
-    pub fn conflict_with(&self, other: &Self) -> bool {
+    /// Compares the records that both databases have reached.
+    pub fn compare(&self, other: &Self) -> RecordComparison {
         let differs = |record: &Record| {
             let theirs = other.checksum_at(record.revision);
             theirs.is_some_and(|checksum| checksum != record.checksum)
         };
-        self.newest.iter().any(differs) || self.are_sums_equal(other) == Some(false)
+        if self.newest.iter().any(differs) {
+            return RecordComparison::Different;
+        }
+        match self.are_sums_equal(other) {
+            Some(true) => RecordComparison::Equal,
+            Some(false) => RecordComparison::Different,
+            None => RecordComparison::NotCompared,
+        }
     }
 
     /// Compares all records up to the last one that both databases have reached.
     fn are_sums_equal(&self, other: &Self) -> Option<bool> {
         if self.compact_revision? != other.compact_revision? {
             return None;
+        }
+        if self.newest.is_empty() || other.newest.is_empty() {
+            // A database without records has none that could differ.
+            return Some(true);
         }
         let shared = self
             .newest

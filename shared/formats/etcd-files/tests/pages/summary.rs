@@ -4,6 +4,7 @@
 
 use std::fs;
 
+use etcd_files::RecordComparison;
 use etcd_files::{Ending, MemberSummary};
 
 use crate::member::Member;
@@ -86,10 +87,19 @@ fn databases_are_compared_at_the_revisions_that_both_have() {
     };
     for (behind, ahead) in [(3, 4), (500, 900), (21_000, 40_000)] {
         let ahead = records(ahead, None);
-        assert!(!records(behind, None).conflict_with(&ahead));
+        assert_eq!(
+            records(behind, None).compare(&ahead),
+            RecordComparison::Equal
+        );
         for changed in [2, behind] {
             let differing = records(behind, Some(changed));
-            assert!(differing.conflict_with(&ahead) && ahead.conflict_with(&differing));
+            assert_eq!(differing.compare(&ahead), RecordComparison::Different);
+            assert_eq!(ahead.compare(&differing), RecordComparison::Different);
         }
     }
+    let far_behind = records(500, Some(2));
+    assert_eq!(
+        far_behind.compare(&records(21_000, None)),
+        RecordComparison::NotCompared
+    );
 }
