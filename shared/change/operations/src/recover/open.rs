@@ -64,7 +64,7 @@ impl Recovery {
         let members = record.members.clone();
         let mut recovery = Self::observe(context, record).await?;
         recovery.add_members(members).await?;
-        recovery.check_destroyed(decisions.destroyed)?;
+        recovery.check_destroyed(decisions.destroyed).await?;
         recovery.check_not_superseded()?;
         Ok(recovery)
     }
@@ -221,14 +221,16 @@ impl Recovery {
     }
 
     /// Fails if `--destroyed` names an unknown member, or one whose node is reachable.
-    pub(crate) fn check_destroyed(&self, names: &[String]) -> Result<(), ShownError> {
+    pub(crate) async fn check_destroyed(&self, names: &[String]) -> Result<(), ShownError> {
         for name in names {
-            if self.members[self.member_index(name)?].node.is_some() {
+            let member = &self.members[self.member_index(name)?];
+            if member.node.is_some() {
                 return Err(ShownError::usage(format!(
                     "the node of {name} is reachable, so it is not destroyed"
                 ))
                 .with_hint("omit `--destroyed` for this member"));
             }
+            self.check_holds_no_data(member).await?;
         }
         Ok(())
     }

@@ -5,6 +5,11 @@
 //! A recovery stops each member through its node, over ssh or Docker. A member is "unreached" if
 //! there is no such access. It cannot be stopped, so it must already be down.
 
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+
+use base::error::ShownError;
+use diagnosis::procedures::static_pod::moved_manifest_hint;
 use diagnosis::view::{ClusterView, has_quorum};
 use engine::{Failure, refuse};
 use etcd_api::Endpoint;
@@ -15,7 +20,11 @@ use planner::{Refusal, RefusalId};
 use recovery::Evidence;
 
 use super::member::Member;
+use crate::member_files::workspace::with_io_timeout;
 use crate::recover::Recovery;
+
+/// Where kubeadm and most other installers keep a member's files.
+const USUAL_MEMBER_DIR: &str = "/var/lib/etcd/member";
 
 /// The result of probing a member's ports, ordered from the weakest response to the strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -148,6 +157,42 @@ impl Recovery {
                 ),
             )),
         }
+    }
+
+    /// Rejects `--destroyed` for a member whose machine was reached and still holds etcd's files. Its
+    /// manifest, unit or container may only have been moved, and its files may have writes that no other has.
+    pub(crate) async fn check_holds_no_data(&self, member: &Member) -> Result<(), ShownError> {
+        let Some(machine) = &member.machine else {
+            return Ok(());
+        };
+        // Its own settings were not found, so assume that it was set up like the others.
+        let mut directories = BTreeSet::from([USUAL_MEMBER_DIR]);
+        for (_, node) in self.reached_nodes() {
+            directories.extend(node.view.data.paths_on_node.iter().map(String::as_str));
+        }
+        let name = member.name();
+        for directory in directories {
+            let error = match with_io_timeout(machine.list(directory)).await {
+                Ok(names) if names.is_empty() => continue,
+                Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                Ok(_) => ShownError::usage(format!(
+                    "the node of {name} is reachable and has etcd's data in {directory:?}, so it is not destroyed"
+                )),
+                Err(error) => ShownError::usage(format!(
+                    "the node of {name} is reachable, and it is unknown whether {directory:?} has etcd's data"
+                ))
+                .caused_by(error),
+            };
+            let definition = if self.is_kubeadm() {
+                moved_manifest_hint()
+            } else {
+                "Put its service or container back without starting it, so that its data can be checked.".to_owned()
+            };
+            return Err(error.with_hint(format!(
+                "{definition} Then omit `--destroyed` for this member. To give up its data instead, rename that directory."
+            )));
+        }
+        Ok(())
     }
 
     /// Checks whether a member responds. Uses the observation if it includes the member, and otherwise

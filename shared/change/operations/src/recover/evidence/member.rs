@@ -40,6 +40,8 @@ pub(crate) struct Member {
     pub version: Option<Version>,
     /// `None` if its node is unreachable, or its distribution has its own recovery command.
     pub node: Option<Node>,
+    /// Its machine, if that was reached. It is also set if no etcd was found there.
+    pub machine: Option<Arc<dyn Machine>>,
     /// `None` if its files cannot be read.
     pub workspace: Option<Workspace>,
     pub files: MemberFiles,
@@ -154,6 +156,7 @@ impl Member {
             self.unreachable_reason = Some(error.message().to_owned());
         }
         let machine = machine.and_then(Result::ok);
+        self.machine.clone_from(&machine);
         if let Some(node) = &discovered {
             self.server = crate::recover::install::rancher::read_server(node).await;
         }

@@ -81,7 +81,7 @@ impl Recovery {
         self.read_members().await?;
         // Reject unknown or reachable members in `--destroyed`. `reopen` does so for a resumed run.
         if !self.context.has_begun() {
-            self.check_destroyed(&self.record.choices.destroyed)?;
+            self.check_destroyed(&self.record.choices.destroyed).await?;
         }
         let mut evidence = self.evidence()?;
         plan.candidates.clone_from(&evidence.candidates);
@@ -208,7 +208,7 @@ impl Recovery {
         refuse(refusal.with_commands(starts).with_commands(restart))
     }
 
-    fn is_kubeadm(&self) -> bool {
+    pub(crate) fn is_kubeadm(&self) -> bool {
         self.observation.distribution() == Some(Distribution::Kubeadm)
     }
 
