@@ -6,10 +6,12 @@
 //! - `Start` is unfinished, and the new WAL holds no write.
 //! - `--destroyed` names the first member, and no other member has begun to join.
 
+use std::time::Duration;
+
 use base::error::ShownError;
 use base::shell::quote;
 use engine::{Failure, StepId, refuse, stamp};
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use member_manager::view::RuntimeState;
 use planner::{Refusal, RefusalId};
 use recovery::gate::Clearance;
@@ -18,6 +20,8 @@ use crate::recover::Recovery;
 use crate::recover::evidence::member::Member;
 use crate::recover::source::plan::rejoins;
 use crate::steps::{not_restarted_warning, reason_not_to_restart};
+
+const STAMP_RESOLUTION: Duration = Duration::from_secs(1);
 
 #[derive(PartialEq, Eq)]
 #[must_use]
@@ -226,10 +230,12 @@ impl Recovery {
                     self.save_record()?;
                     return Ok(Undone::TooLate);
                 };
-                // Names carry a timestamp. The extra second keeps this name distinct from the old data's.
-                let later = Timestamp::now() + SignedDuration::from_secs(1);
-                self.set_aside(self.first_position(), &stamp(later), &clearance)
+                // A stamp counts seconds, and must differ from those of this run and of the next. Otherwise
+                // that run's rollback would take this data for the old data.
+                tokio::time::sleep(STAMP_RESOLUTION).await;
+                self.set_aside(self.first_position(), &stamp(Timestamp::now()), &clearance)
                     .await?;
+                tokio::time::sleep(STAMP_RESOLUTION).await;
             }
             if let Some(saved) = self.saved_definition(self.first_position())? {
                 node.manager

@@ -171,6 +171,17 @@ impl Recovery {
                 })
                 .filter(|obstacle| !self.context.options.overrides(obstacle.refusal));
             refusals.extend(obstacles.map(obstacle_refusal));
+            // A rollback finds the old data by this run's stamp. Another machine's clock may have given it out.
+            let mut set_aside = view.data.set_aside.iter();
+            if !self.context.has_begun()
+                && let Some(path) = set_aside.find(|path| path.ends_with(&self.record.stamp))
+            {
+                refusals.push(Refusal::new(
+                    RefusalId::CannotRecoverHere,
+                    format!("{place} already has {path:?}, whose time is that of this run"),
+                    "run this command again",
+                ));
+            }
             // The join uses learners (from 3.4), and 3.5.0 can panic after a member removal (etcd#13196).
             let is_unsafe = |version: &Version| {
                 version.minor_pair() < (3, 4) || *version == Version::new(3, 5, 0)
