@@ -20,6 +20,7 @@ mod repeats;
 mod restores;
 mod salvage;
 mod scenarios;
+mod service_settings;
 
 use lab::Scenarios;
 

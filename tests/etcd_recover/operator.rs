@@ -4,11 +4,12 @@
 
 use std::fs;
 use std::io::{Seek as _, SeekFrom, Write as _};
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use lab::setup::{EtcdBinaries, EtcdRelease};
-use lab::{Output, Running, User};
+use lab::{Output, Run, Running, User};
 use serde_json::Value;
 
 pub const REPLACE: &str = env!("CARGO_BIN_EXE_kubectl-etcd_replace");
@@ -93,6 +94,34 @@ impl Operator {
     /// Starts the plugin, and returns when it writes `mark` to a journal.
     pub fn run_until(&self, words: &[&str], mark: &str) -> Running {
         self.account.start_until(&mut self.command(words), mark)
+    }
+
+    /// Kills the plugin when `step` has done its work, but has yet to be recorded as done.
+    pub fn kill_after(&self, words: &[&str], step: &str) {
+        self.kill_command_after(&mut self.command(words), step);
+    }
+
+    pub fn kill_command_after(&self, command: &mut Command, step: &str) {
+        let [library, log] = ["kill.so", "log"].map(|name| self.account.file(name));
+        let compile = Run::new("cc")
+            .args(["-shared", "-fPIC", "-xc", "-", "-o"])
+            .arg(&library);
+        compile.input(include_str!("kill_after_step.c")).succeed();
+        // A pipe would stay open in the ssh processes that outlive the plugin.
+        let file = fs::File::create(&log).unwrap();
+        let status = command
+            .env("LD_PRELOAD", library)
+            .env("KILL_AFTER", step)
+            .stdout(file.try_clone().unwrap())
+            .stderr(file)
+            .status()
+            .unwrap();
+        assert_eq!(
+            status.signal(),
+            Some(9),
+            "{}",
+            fs::read_to_string(log).unwrap()
+        );
     }
 
     pub fn kill_at(&self, words: &[&str], mark: &str) {

@@ -5,7 +5,6 @@
 //! `ETCD_RELEASES` selects cases by a part of `COMMIT/OPERATION/STEP`, separated by commas.
 
 use std::fs;
-use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -179,31 +178,10 @@ struct Release<'a> {
 
 impl Release<'_> {
     fn kill_after(&self, step: &str, user: &Operator, words: &[String]) {
-        let [library, log] = ["kill.so", "log"].map(|name| user.account.file(name));
-        let compile = Run::new("cc")
-            .args(["-shared", "-fPIC", "-xc", "-", "-o"])
-            .arg(&library);
-        compile.input(include_str!("kill_after_step.c")).succeed();
-        // A pipe would stay open in the ssh processes that outlive the plugin.
-        let file = fs::File::create(&log).unwrap();
-        let status = (user
-            .account
-            .command(self.plugin)
-            .args(words)
-            .args(&user.access))
-        .args(["--yes", "--dial-timeout=5s", "--command-timeout=10s"])
-        .env("LD_PRELOAD", library)
-        .env("KILL_AFTER", step)
-        .stdout(file.try_clone().unwrap())
-        .stderr(file)
-        .status()
-        .unwrap();
-        assert_eq!(
-            status.signal(),
-            Some(9),
-            "{}",
-            fs::read_to_string(log).unwrap()
-        );
+        let mut command = user.account.command(self.plugin);
+        command.args(words).args(&user.access);
+        command.args(["--yes", "--dial-timeout=5s", "--command-timeout=10s"]);
+        user.kill_command_after(&mut command, step);
     }
 }
 

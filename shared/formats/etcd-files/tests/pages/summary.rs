@@ -4,8 +4,7 @@
 
 use std::fs;
 
-use etcd_files::RecordComparison;
-use etcd_files::{Ending, MemberSummary};
+use etcd_files::{Ending, MemberSummary, RecordComparison};
 
 use crate::member::Member;
 use crate::writer::{etcd_database, key_value, revision};

@@ -294,14 +294,16 @@ impl Recovery {
                 lacks_database,
                 position,
             );
-            rejoins(member).then_some(rank)
+            // A log in a container's own layer has no path on the node, so the restored one cannot be put there.
+            let has_log_on_node = view.data.wal_dir.is_none() || view.data.paths_on_node.len() > 1;
+            (rejoins(member) && has_log_on_node).then_some(rank)
         });
         match ranks.min() {
             Some((.., position)) => Ok(position),
             None => refuse(Refusal::new(
                 RefusalId::CannotRecoverHere,
-                "the new cluster needs a first member, but the node of no voter was reached",
-                "add `--ssh USER@HOST` or `--docker-host URL` for the node of a voter",
+                "the new cluster needs a first member that is a reachable voter, and that keeps its log on its node",
+                "add `--ssh USER@HOST` or `--docker-host URL` for the node of a voter. If `--wal-dir` is inside its container, copy the log out with `docker cp`, and mount its parent directory",
             )),
         }
     }
