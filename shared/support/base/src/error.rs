@@ -4,6 +4,8 @@
 use std::error::Error;
 use std::fmt;
 
+use crate::url::hide_passwords;
+
 /// The class of an error. Each program maps it to a documented exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
@@ -34,7 +36,7 @@ pub trait Explain: Error {
     }
 }
 
-/// An error as it is printed: one sentence, its causes, hints.
+/// An error as it is printed: one sentence, its causes, hints. None of them keeps the password of an address.
 ///
 /// ```text
 /// error: cannot read the CA file "/tmp/ca.pem"
@@ -57,7 +59,7 @@ impl ShownError {
         Self {
             kind,
             id: None,
-            message: message.into(),
+            message: hide_passwords(&message.into()),
             causes: Vec::new(),
             hints: Vec::new(),
         }
@@ -81,20 +83,30 @@ impl ShownError {
 
     #[must_use]
     pub fn caused_by(mut self, cause: impl fmt::Display) -> Self {
-        self.causes.push(cause.to_string());
+        self.causes.push(hide_passwords(&cause.to_string()));
         self
     }
 
     #[must_use]
     pub fn with_hint(mut self, hint: impl Into<String>) -> Self {
-        self.hints.push(hint.into());
+        self.hints.push(hide_passwords(&hint.into()));
         self
     }
 
     /// Puts the name of the failed step in front of the sentence.
     #[must_use]
     pub fn with_prefix(mut self, step: impl fmt::Display) -> Self {
-        self.message = format!("{step}: {}", self.message);
+        self.message = hide_passwords(&format!("{step}: {}", self.message));
+        self
+    }
+
+    /// Replaces a name that means nothing to the user, such as that of a temporary file.
+    #[must_use]
+    pub fn with_name_replaced(mut self, name: &str, shown: &str) -> Self {
+        let details = self.causes.iter_mut().chain(&mut self.hints);
+        for text in details.chain([&mut self.message]) {
+            *text = text.replace(name, shown);
+        }
         self
     }
 
@@ -135,7 +147,7 @@ impl<E: Explain> From<E> for ShownError {
             let text = inner.to_string();
             // Client crates often repeat the inner message in the outer one.
             if !outer_message.contains(&text) {
-                causes.push(text.clone());
+                causes.push(hide_passwords(&text));
             }
             outer_message = text;
             source = inner.source();
@@ -143,9 +155,9 @@ impl<E: Explain> From<E> for ShownError {
         Self {
             kind: error.kind(),
             id: error.id(),
-            message: error.to_string(),
+            message: hide_passwords(&error.to_string()),
             causes,
-            hints: error.hint().into_iter().collect(),
+            hints: Vec::from_iter(error.hint().as_deref().map(hide_passwords)),
         }
     }
 }

@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::time::Instant;
 
 use crate::terminal::printable;
-use crate::url::hide_password_of;
+use crate::url::{hide_given_passwords, hide_password_of};
 
 /// Only events with this target are printed, because the libraries' own can contain credentials.
 pub const TARGET: &str = "kubectl_etcd";
@@ -21,6 +21,7 @@ pub fn event(text: impl Display) {
 }
 
 fn one_line(text: &str) -> String {
+    let text = hide_given_passwords(text);
     let words = text.split_whitespace().take_while(|word| *word != "hint:");
     let words: Vec<_> = words.map(|word| hide_password_of(word, word)).collect();
     printable(&words.join(" "))

@@ -4,6 +4,7 @@
 
 use std::ffi::OsString;
 use std::io::Write as _;
+use std::path::{Path, PathBuf};
 
 use crate::output::Printer;
 use crate::{Help, verbose};
@@ -31,12 +32,29 @@ pub fn parse<T: clap::Parser>(argv: Vec<OsString>, name: &str, help: &Help) -> R
         if matches!(matches.try_get_one::<u8>("v"), Ok(Some(1..))) {
             verbose::start_log();
         }
+        note_missing_files(&matches);
         T::from_arg_matches(&matches)
     });
     parsed.map_err(|error| {
         print_parse_error(&error);
         if error.use_stderr() { 2 } else { 0 }
     })
+}
+
+/// A value that should name a file can be an address with a password, and messages repeat such values.
+fn note_missing_files(matches: &clap::ArgMatches) {
+    for id in matches.ids().map(clap::Id::as_str) {
+        if matches.try_get_many::<PathBuf>(id).is_ok()
+            && let Ok(Some(values)) = matches.try_get_raw(id)
+        {
+            for value in values.filter(|value| !Path::new(value).exists()) {
+                base::url::note_missing_file(&value.to_string_lossy());
+            }
+        }
+    }
+    if let Some((_, subcommand)) = matches.subcommand() {
+        note_missing_files(subcommand);
+    }
 }
 
 /// Rewrites what kubectl accepts and clap does not: flags before an optional subcommand, and a number after a flag

@@ -4,6 +4,7 @@
 use std::io::{self, IsTerminal as _, Write};
 
 use base::error::ShownError;
+use base::url::{hide_given_passwords, hide_passwords};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::invocation::with_invoked_names;
@@ -114,6 +115,7 @@ impl Printer {
     }
 
     pub fn warning(self, text: &str) {
+        let text = hide_passwords(text);
         self.stderr_line(&format!("{} {text}", Style::Warning.paint("warning:")));
     }
 
@@ -151,12 +153,12 @@ impl Printer {
 
     fn stderr_line(self, text: &str) {
         let mut err = anstream::stderr().lock();
-        let _ = writeln!(err, "{}", with_invoked_names(text));
+        let _ = writeln!(err, "{}", hide_given_passwords(&with_invoked_names(text)));
     }
 }
 
 fn write_line(mut out: impl Write, text: &str) {
-    let _ = out.write_all(text.as_bytes());
+    let _ = out.write_all(hide_given_passwords(text).as_bytes());
     if !text.ends_with('\n') {
         let _ = out.write_all(b"\n");
     }

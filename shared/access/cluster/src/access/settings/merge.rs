@@ -120,6 +120,11 @@ impl Settings {
             flag.clone()
                 .or_else(|| etcd_env(name).map(PathBuf::from))
                 .or_else(|| file.clone())
+                .inspect(|path| {
+                    if !path.exists() {
+                        base::url::note_missing_file(&path.to_string_lossy());
+                    }
+                })
         };
         let (docker_hosts, mut docker_origin) = first_non_empty([
             (&args.docker.docker_host, Origin::Flag),

@@ -325,9 +325,10 @@ mod tests {
                 "AccountName=x;AccountKey=hunter2==;A=1",
                 "AccountName=x;AccountKey=REDACTED;A=1",
             ),
+            // `9200/_cat?a=b` could be the password of the user `h`.
             (
                 "curl -u elastic:hunter2 http://h:9200/_cat?a=b@c",
-                "curl -u elastic:REDACTED http://h:9200/_cat?a=b@c",
+                "curl -u elastic:REDACTED http://h:REDACTED@c",
             ),
             (
                 "redis-server --requirepass hunter2",
