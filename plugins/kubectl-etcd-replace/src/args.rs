@@ -147,7 +147,7 @@ pub fn environment(
         options,
         settings: access::Settings {
             silent_ports: Some(Default::default()),
-            ..access::settings(&access)?
+            ..access::settings_for_change(&access)?
         },
         printer,
         backend: Rc::new(NetworkBackend),

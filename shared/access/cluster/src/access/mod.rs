@@ -18,7 +18,7 @@ pub use open::{Access, CacheKeys, ExpectedCluster, Topology, TopologyCache, open
 pub(crate) use settings::named::NamedNode;
 pub use settings::{
     ContextFile, DisposableCluster, Environment, Login, NamedTargets, Origin, Settings,
-    kube_options, prompt_for_password, settings, targets_kube_context,
+    kube_options, prompt_for_password, settings, settings_for_change, targets_kube_context,
 };
 pub use source::docker::container::{config_from_file, process_from_inspect};
 pub use source::docker::targets as engine_targets;

@@ -10,11 +10,19 @@ use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
 use base::shell::quote;
+use cli::output::Printer;
 use etcetera::BaseStrategy as _;
 use kubernetes::CurrentContext;
 use serde::{Deserialize, Serialize};
 
 const SCHEMA: &str = "kubectl-etcd/settings-owner/v1";
+
+/// What a command does with the cluster that the file leads to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    Read,
+    Change,
+}
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct Owner {
@@ -26,8 +34,8 @@ struct Owner {
 }
 
 impl Owner {
-    /// One cluster can get a new CA, and an operator can switch to another of its API servers. So it is enough
-    /// that they share either, except for a loopback address, at which any cluster's tunnel can end.
+    /// One cluster can get a new CA, and an operator can switch to another of its API servers. So they may be
+    /// the same if they share either, except for a loopback address, at which any cluster's tunnel can end.
     fn is_other_cluster(&self, other: &Self) -> bool {
         if self.ca == other.ca {
             return self.ca.is_none() && self.server != other.server;
@@ -39,14 +47,17 @@ impl Owner {
     }
 }
 
-/// Fails if these `addresses` of `file` were last used for another cluster.
+/// Fails if these `addresses` of `file` were first used for another cluster. If that is in doubt, only a change fails.
 pub(super) fn check(
     file: &Path,
     addresses: &[String],
     context: &CurrentContext,
+    purpose: Purpose,
 ) -> Result<(), ShownError> {
     match record_path(file) {
-        Some(record) if !addresses.is_empty() => check_record(&record, file, addresses, context),
+        Some(record) if !addresses.is_empty() => {
+            check_record(&record, file, addresses, context, purpose)
+        }
         _ => Ok(()),
     }
 }
@@ -62,6 +73,7 @@ fn check_record(
     file: &Path,
     addresses: &[String],
     context: &CurrentContext,
+    purpose: Purpose,
 ) -> Result<(), ShownError> {
     let current = Owner {
         schema: SCHEMA.to_owned(),
@@ -70,13 +82,23 @@ fn check_record(
         ca: context.ca.clone(),
     };
     let stored = fs::read(record).unwrap_or_default();
-    if let Ok(earlier) = serde_json::from_slice::<Owner>(&stored) {
-        if earlier.is_other_cluster(&current) && earlier.addresses == current.addresses {
-            return Err(other_cluster_error(record, file, &earlier, context));
-        }
+    if let Ok(earlier) = serde_json::from_slice::<Owner>(&stored)
+        && earlier.addresses == current.addresses
+    {
         if earlier == current {
             return Ok(());
         }
+        let error = other_cluster_error(record, file, &earlier, context);
+        if purpose == Purpose::Change || earlier.is_other_cluster(&current) {
+            return Err(error);
+        }
+        // The record stays, or a health check would clear the way for a change.
+        Printer::new(/* quiet */ false, /* plain */ false).warning(&format!(
+            "{}. If it is the same cluster, run `rm {}`",
+            error.message(),
+            quote(&record.to_string_lossy())
+        ));
+        return Ok(());
     }
     // A read-only home directory must not stop a repair.
     if let (Some(directory), Ok(text)) = (record.parent(), serde_json::to_vec_pretty(&current)) {
@@ -91,11 +113,16 @@ fn other_cluster_error(
     earlier: &Owner,
     context: &CurrentContext,
 ) -> ShownError {
+    let other_ca = if earlier.ca == context.ca {
+        ""
+    } else {
+        " with another CA"
+    };
     ShownError::usage(format!(
-        "the settings file {file:?} was used for the cluster at {}, but the context {:?} now leads to {}",
+        "the settings file {file:?} was used for the cluster at {}, but the context {:?} now leads to {}{other_ca}",
         earlier.server, context.name, context.server
     ))
-    .caused_by("neither the API server's address nor its CA shows that it is the same cluster, so the file's addresses may be another cluster's")
+    .caused_by("two clusters can share a CA or an API server's address, so the file's addresses may be another cluster's")
     .with_hint(format!(
         "If these are two clusters, give this context a name of its own:\n  kubectl config rename-context {} NEW_NAME",
         quote(&context.name)
@@ -112,6 +139,16 @@ mod tests {
     use super::*;
 
     fn check(record: &Path, address: &str, server: &str, ca: &str) -> Result<(), ShownError> {
+        check_for(Purpose::Read, record, address, server, ca)
+    }
+
+    fn check_for(
+        purpose: Purpose,
+        record: &Path,
+        address: &str,
+        server: &str,
+        ca: &str,
+    ) -> Result<(), ShownError> {
         let context = CurrentContext {
             name: "default".to_owned(),
             fingerprint: String::new(),
@@ -119,7 +156,7 @@ mod tests {
             ca: Some(ca.to_owned()).filter(|it| !it.is_empty()),
         };
         let file = Path::new("default.yaml");
-        check_record(record, file, &[address.to_owned()], &context)
+        check_record(record, file, &[address.to_owned()], &context, purpose)
     }
 
     #[test]
@@ -132,8 +169,26 @@ mod tests {
             assert!(error.message().contains("at a:6443"), "{error:?}");
         }
         check(record, "n1", "a2:6443", "A").unwrap();
-        check(record, "n1", "a2:6443", "renewed").unwrap();
+        check(record, "n1", "a:6443", "renewed").unwrap();
         check(record, "edited", "b:6443", "B").unwrap();
+    }
+
+    #[test]
+    fn a_change_needs_the_same_server_and_ca_even_after_a_health_check() {
+        for (server, ca) in [("b:6443", "A"), ("a:6443", "B")] {
+            let directory = tempfile::tempdir().unwrap();
+            let record = &directory.path().join("default.json");
+            let change = |server, ca| check_for(Purpose::Change, record, "n1", server, ca);
+            change("a:6443", "A").unwrap();
+            check(record, "n1", server, ca).unwrap();
+            assert_eq!(
+                change(server, ca).unwrap_err().id(),
+                Some("settings-ambiguous")
+            );
+            change("a:6443", "A").unwrap();
+            fs::remove_file(record).unwrap();
+            change(server, ca).unwrap();
+        }
     }
 
     #[test]

@@ -7,7 +7,8 @@ use std::time::Duration;
 use base::error::ShownError;
 use kubernetes::{KubeOptions, current_context};
 
-use super::{ContextFile, Environment, Origin, Settings, context_owner, targets_kube_context};
+use super::context_owner::{self, Purpose};
+use super::{ContextFile, Environment, Origin, Settings, targets_kube_context};
 use crate::access::args::AccessArgs;
 
 /// How long to wait for a slow API server if the nodes are not cached. kubectl's default is no limit.
@@ -33,6 +34,15 @@ pub fn kube_options(settings: &Settings) -> KubeOptions {
 
 /// Merges the flags, the environment and the settings file of the kubeconfig context.
 pub fn settings(args: &AccessArgs) -> Result<Settings, ShownError> {
+    load(args, Purpose::Read)
+}
+
+/// Like [`settings`], but fails on any doubt that the settings file describes the context's cluster.
+pub fn settings_for_change(args: &AccessArgs) -> Result<Settings, ShownError> {
+    load(args, Purpose::Change)
+}
+
+fn load(args: &AccessArgs, purpose: Purpose) -> Result<Settings, ShownError> {
     let environment = Environment::from_process();
     // The file is named after the context, and finding the context needs the other settings.
     let without_file = Settings::merge(args, &environment, None)?;
@@ -55,7 +65,12 @@ pub fn settings(args: &AccessArgs) -> Result<Settings, ShownError> {
     if let Some(context) = &context
         && let Some(path) = ContextFile::path(&context.name)
     {
-        context_owner::check(&path, &addresses_from_file(args, &settings), context)?;
+        context_owner::check(
+            &path,
+            &addresses_from_file(args, &settings),
+            context,
+            purpose,
+        )?;
     }
     Ok(settings)
 }

@@ -15,7 +15,7 @@ mod password;
 pub use context_file::ContextFile;
 pub use disposable::DisposableCluster;
 pub use environment::Environment;
-pub use load::{kube_options, settings};
+pub use load::{kube_options, settings, settings_for_change};
 pub(super) use merge::override_tls;
 pub use merge::{Login, Origin, Settings, targets_kube_context};
 pub use named::NamedTargets;
