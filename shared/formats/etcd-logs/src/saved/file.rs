@@ -18,6 +18,7 @@ use super::export::{CsvHeader, Entry, journal_field, starts_journal_entry};
 use super::foreign::{Joined, Mention, RecordJoiner, is_known_message};
 use super::input::{BlockFilter, normalize_text, read_blocks};
 use super::json_export::JsonExport;
+use super::kills::{Kill, Kills};
 use super::layout::{Layout, find_next_record, is_continuation, strip_border, width};
 use super::node_events::NodeEvent;
 use super::segment::{Segment, join_by_member};
@@ -87,7 +88,7 @@ pub(super) fn read_file<'c>(
             joiner: SplitLineJoiner::default(),
             records: RecordJoiner::default(),
             clues: Clues::default(),
-            etcd_pid: None,
+            kills: Kills::default(),
             mention: Mention::default(),
         },
         lines: 0,
@@ -330,8 +331,7 @@ struct Router<'c> {
     joiner: SplitLineJoiner,
     records: RecordJoiner,
     clues: Clues,
-    /// The process that wrote the latest line of etcd, if the journal names it.
-    etcd_pid: Option<u32>,
+    kills: Kills,
     mention: Mention,
 }
 
@@ -376,6 +376,9 @@ impl Router<'_> {
 
     /// Ends the current section. Each gets its own timelines, because a restarted container has two in any order.
     fn begin_section(&mut self, next: Section) -> Result<(), LogError> {
+        for kill in self.kills.finish() {
+            self.route_kill(kill)?;
+        }
         // A dump begins with Kubernetes objects, before any header.
         let is_preamble = self.section == Section::Unknown && next != Section::Unknown;
         let is_fallback = self.section.is_fallback() || is_preamble;
@@ -475,16 +478,32 @@ impl Router<'_> {
             self.consider_mention(line);
         }
         self.read_clues(line, candidates);
-        self.etcd_pid = line.meta.etcd_pid.or(self.etcd_pid);
-        // An application can run an etcd of its own on this node. The line still counts as an event of the node.
-        if !candidates.is_empty()
-            && let Some(pid) = self.etcd_pid
-            && NodeEvent::killed_etcd(&line.text).is_some_and(|it| it != pid)
-        {
+        if let Some(kill) = self.kills.follow(line) {
+            self.route_kill(kill)?;
+        }
+        // If the kill was not the member's, it still counts as an event of the node.
+        if !candidates.is_empty() && self.kills.keep_if_in_doubt(line, self.line_number) {
             self.finished.node_events.truncate(MAX_MEMBERS);
             self.finished.node_events.push(NodeEvent::of(line));
             return Ok(());
         }
+        self.add_to_timeline(line, candidates)
+    }
+
+    #[cold]
+    fn route_kill(&mut self, (line, number): Kill) -> Result<(), LogError> {
+        let current = std::mem::replace(&mut self.line_number, number);
+        let result = self.add_to_timeline(&line, &self.catalogue.candidates(&line.text));
+        self.line_number = current;
+        result
+    }
+
+    #[inline]
+    fn add_to_timeline(
+        &mut self,
+        line: &Unwrapped<'_>,
+        candidates: &[Candidate],
+    ) -> Result<(), LogError> {
         if line.meta.is_irrelevant() && is_known_message(self.catalogue, line, candidates) {
             let mut message = line.clone();
             message.meta.producer = Producer::MaybeEtcd;

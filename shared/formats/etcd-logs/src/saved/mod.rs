@@ -12,6 +12,7 @@ mod file;
 mod foreign;
 mod input;
 mod json_export;
+mod kills;
 mod layout;
 mod members;
 mod node_events;

@@ -286,3 +286,23 @@ fn the_kill_of_another_process_is_not_that_of_the_member() {
             .all(|it| !it.is_likely)
     );
 }
+
+#[test]
+fn a_kill_is_the_members_if_the_log_of_its_wrapper_ends_with_it() {
+    let healthy = each_line(&(start(0, "cp1", "3.5.30") + &ready(1)), |line| {
+        format!("Jan 15 08:00:01 cp1 etcd[500]: {line}")
+    });
+    let kill = |second| {
+        format!(
+            "{healthy}Jan 15 08:00:0{second} cp1 kernel: Memory cgroup out of memory: Kill process 536 (etcd) score 990 or sacrifice child\n"
+        )
+    };
+    let written = |second: i64| format!("Jan 15 08:00:0{second} cp1 etcd[500]: {}", ready(second));
+    let exit = "Jan 15 08:00:09 cp1 systemd[1]: etcd.service: Main process exited, code=exited, status=137/n/a\n";
+    for log in [kill(1), kill(1) + &written(1), kill(8) + exit] {
+        assert_eq!(cause(&diagnose(&log)), "oom", "{log}");
+    }
+    for log in [kill(8), kill(1) + &written(3)] {
+        assert_eq!(cause(&diagnose(&log)), "", "{log}");
+    }
+}
