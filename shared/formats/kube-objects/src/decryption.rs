@@ -22,8 +22,14 @@ use crate::{ResourceName, Sealing};
 /// It holds keys, so it has neither `Debug` nor `Serialize`. The default encrypts nothing.
 #[derive(Clone, Default)]
 pub struct EncryptionConfig {
-    /// Each pattern of resources, with its providers.
-    rules: Vec<(String, Vec<Provider>)>,
+    rules: Vec<Rule>,
+}
+
+#[derive(Clone)]
+struct Rule {
+    /// The resources that share these providers.
+    patterns: Vec<String>,
+    providers: Vec<Provider>,
 }
 
 #[derive(Clone)]
@@ -67,9 +73,11 @@ impl EncryptionConfig {
             for provider in items(&entry["providers"]) {
                 add_provider(provider, &mut providers)?;
             }
-            for pattern in items(&entry["resources"]).filter_map(Value::as_str) {
-                rules.push((pattern.to_owned(), providers.clone()));
-            }
+            let patterns = items(&entry["resources"]).filter_map(Value::as_str);
+            rules.push(Rule {
+                patterns: patterns.map(str::to_owned).collect(),
+                providers,
+            });
         }
         Ok(Self { rules })
     }
@@ -89,13 +97,13 @@ impl EncryptionConfig {
         let pattern = self
             .rules
             .iter()
-            .map(|it| &it.0)
+            .flat_map(|rule| &rule.patterns)
             .find(|it| names.contains(it));
         let configured = self
             .rules
             .iter()
-            .filter(|it| Some(&it.0) == pattern)
-            .flat_map(|it| &it.1);
+            .filter(|rule| pattern.is_some_and(|pattern| rule.patterns.contains(pattern)))
+            .flat_map(|rule| &rule.providers);
         let mut problem = Undecryptable::NoProvider;
         for provider in configured.chain(pattern.is_none().then_some(&Provider::Identity)) {
             match provider {
@@ -204,4 +212,15 @@ impl Cipher {
             .decrypt_padded_vec_mut::<Pkcs7>(text)
             .ok()
     }
+}
+
+#[test]
+fn resources_share_their_providers() {
+    let resources = Vec::from_iter((0..300).map(|number| format!("kind{number}")));
+    let key = serde_json::json!({"name": "key", "secret": STANDARD.encode([0; 32])});
+    let document = serde_json::json!({
+        "resources": [{"resources": resources, "providers": [{"aescbc": {"keys": vec![key; 60]}}]}]
+    });
+    let rules = EncryptionConfig::from_document(&document).unwrap().rules;
+    assert_eq!(rules.iter().flat_map(|rule| &rule.providers).count(), 60);
 }

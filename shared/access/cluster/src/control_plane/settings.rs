@@ -121,11 +121,31 @@ pub fn parse_encryption_config(text: &str) -> Result<EncryptionConfig, String> {
     if text.contains('\0') {
         return Err("it is not UTF-8 text".to_owned());
     }
-    let document = base::yaml::parse(text.trim_start_matches('\u{feff}')).map_err(|error| {
+    let text = first_document(text.trim_start_matches('\u{feff}'));
+    let document = base::yaml::parse(text).map_err(|error| {
         let line = error.location().map(|it| format!(" in line {}", it.line()));
         format!("it is not valid YAML{}", line.unwrap_or_default())
     })?;
     EncryptionConfig::from_document(&document)
+}
+
+/// An API server reads only the first document. YAML forbids the markers of a document's end within a value.
+fn first_document(text: &str) -> &str {
+    let (mut end, mut has_content) = (0, false);
+    for line in text.split_inclusive('\n') {
+        let rest = line
+            .strip_prefix("---")
+            .or_else(|| line.strip_prefix("..."));
+        let after_marker =
+            rest.filter(|rest| rest.is_empty() || rest.starts_with(char::is_whitespace));
+        if has_content && after_marker.is_some() {
+            break;
+        }
+        let content = after_marker.unwrap_or(line).trim();
+        has_content |= !content.is_empty() && !content.starts_with(['#', '%']);
+        end += line.len();
+    }
+    &text[..end]
 }
 
 /// How an API server is started.
@@ -298,4 +318,21 @@ impl Launch {
             },
         }
     }
+}
+
+#[test]
+fn only_the_first_document_of_an_encryption_configuration_is_read() {
+    let config = "resources:\n- resources: [secrets]\n  providers: [{identity: {}}]\n";
+    for before in ["", "# keys\n---\n"] {
+        for after in [
+            "---",
+            "---\r\n",
+            "--- # next\nkind: [",
+            "...\n---\nkind: Other\n",
+        ] {
+            let text = format!("{before}{config}{after}");
+            assert_eq!(parse_encryption_config(&text).err(), None, "{text}");
+        }
+    }
+    assert!(parse_encryption_config(&format!("kind: Other\n---\n{config}")).is_err());
 }
