@@ -4,6 +4,9 @@
 
 #![allow(clippy::unwrap_used)] // helpers of tests, not only test functions
 
+#[cfg(unix)]
+mod input;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 

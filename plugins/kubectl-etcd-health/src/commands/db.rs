@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use base::error::ShownError;
 use clap::{ValueEnum, ValueHint};
 use cli::output::Printer;
+use cluster::data::LocalInput;
 use db_report::{
     BackupFacts, CheckOptions, Detail, FilesKind, HashOptions, InspectOptions, database_file_size,
     exit_code, inspect, progress_callback, render_backup, render_backup_json,
@@ -33,7 +34,7 @@ Exit codes:
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct DbArgs {
-    /// A db file, a snapshot (also in a zip or gzip file of up to 16 GiB), a WAL, a raft snapshot, or a data directory
+    /// A db file, a snapshot (also in an archive of up to 16 GiB), a WAL, a raft snapshot, or a data directory
     #[arg(value_name = "PATH", value_hint = ValueHint::AnyPath)]
     pub path: PathBuf,
     /// The WAL directory, if etcd runs with --wal-dir
@@ -88,16 +89,16 @@ pub fn cmd_db(args: &DbArgs, printer: Printer) -> Result<u8, ShownError> {
         wal_dir: args.wal_dir.clone(),
     };
     let spinner = printer.progress("opening the file", None);
-    let unpacked = archive::TemporarySnapshot::unpack(&args.path);
+    let input = LocalInput::open(&args.path);
     spinner.finish_and_clear();
-    let unpacked = unpacked?;
-    let path = unpacked.as_ref().map_or(&*args.path, |file| file.path());
+    let input = input?;
+    let path = input.path();
     let bar = printer.progress("reading the pages", database_file_size(path));
     let report = inspect(path, &options, &progress_callback(&bar));
     bar.finish_and_clear();
-    let mut report = report?;
+    let mut report = report.map_err(|error| input.named_in(error))?;
     // Show the user's path instead of the temporary file.
-    report.path = args.path.display().to_string();
+    report.path = input.name().display().to_string();
     if let Some(target) = args.upgrade_to {
         let upgrade_report =
             upgrade::check_inspected_files(&args.path, args.wal_dir.as_deref(), &report, target);

@@ -4,14 +4,13 @@
 
 use std::path::{Path, PathBuf};
 
-use archive::TemporarySnapshot;
 use base::error::{Kind, ShownError};
 use clap::{Args, ValueHint};
 use cli::output::Printer;
 use cli::system::shutdown_signal;
 use cluster::access::args::AccessArgs;
 use cluster::access::{prompt_for_password, settings};
-use cluster::data::{RunningCluster, StoredData};
+use cluster::data::{LocalInput, RunningCluster};
 use diff_report::Difference;
 use etcd_files::contents::Depth;
 use recovery::containment::{Circumstances, Containment};
@@ -37,7 +36,7 @@ Exit codes: 0 equal, 1 unreadable or inconclusive, 2 usage error, 3 different";
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct DiffArgs {
-    /// A snapshot (also in a zip or gzip file) or a data directory, or MEMBER:/PATH for one on a node
+    /// A snapshot (also in an archive) or a data directory, or MEMBER:/PATH for one on a node
     #[arg(value_hint = ValueHint::AnyPath)]
     a: PathBuf,
     /// The same for the other side [default: the running cluster]
@@ -101,16 +100,12 @@ async fn compare(args: &DiffArgs, printer: Printer) -> Result<Report, ShownError
     };
     let open = async |path: &Path| {
         if let Some((member, path)) = cluster::data::split_node_path(path) {
-            return Ok((cluster().await?.on_node(member, path)?, None));
+            return Ok((cluster().await?.on_node(member, path).await?, None));
         }
+        let input = LocalInput::open(path)?;
         // A wrong path is reported before any login.
-        etcd_files::format::find_files(path, None)?;
-        let unpacked = TemporarySnapshot::unpack(path)?;
-        let data = StoredData::local(
-            &path.to_string_lossy(),
-            unpacked.as_ref().map_or(path, |file| file.path()),
-        );
-        Ok::<_, ShownError>((data, unpacked))
+        etcd_files::format::find_files(input.path(), None)?;
+        Ok::<_, ShownError>((input.data(), Some(input)))
     };
     let ((a, _unpacked_a), b, _unpacked_b, _spinner);
     (a, _unpacked_a) = open(&args.a).await?;

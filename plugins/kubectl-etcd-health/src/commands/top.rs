@@ -7,14 +7,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use base::error::{Kind, ShownError};
-use base::plugin::Plugin;
-use base::shell::quote;
 use clap::ValueHint;
 use cli::invocation::with_invoked_names;
 use cli::output::Printer;
 use cli::system::shutdown_signal;
 use cluster::access::args::AccessArgs;
 use cluster::access::{Settings, parse_duration, prompt_for_password, settings};
+use cluster::data::LocalInput;
 use cluster::top::read_cluster;
 use top::{Cause, Report};
 
@@ -52,7 +51,7 @@ enum Format {
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
 pub struct TopArgs {
-    /// A snapshot (also in a zip or gzip file), a db file or a data directory to read instead of the cluster
+    /// A snapshot (also in an archive), a db file or a data directory to read instead of the cluster
     #[arg(value_name = "FILE", value_hint = ValueHint::AnyPath, conflicts_with_all = ["watch", "sample"])]
     file: Option<PathBuf>,
     /// Output format
@@ -100,20 +99,10 @@ pub fn cmd_top(args: &TopArgs, printer: Printer) -> Result<u8, ShownError> {
 
 /// Builds the report from a database, a data directory or a snapshot, which may be compressed.
 fn read_file(path: &Path) -> Result<Report, ShownError> {
-    let source_name = path.display().to_string();
-
-    let mut report = match archive::TemporarySnapshot::unpack(path)? {
-        None => top::read_and_check_file(path, &source_name)?,
-        // The error must not name the temporary file.
-        Some(file) => top::read_and_check_file(file.path(), &source_name).map_err(|error| {
-            ShownError::unknown(format!("cannot read the etcd database in {source_name:?}"))
-                .caused_by(error.causes().join(": "))
-                .with_hint(format!(
-                    "check it with `{}`",
-                    Plugin::Health.line(&format!("db {}", quote(&source_name)))
-                ))
-        })?,
-    };
+    let input = LocalInput::open(path)?;
+    let source_name = input.name().display().to_string();
+    let report = top::read_and_check_file(input.path(), &source_name);
+    let mut report = report.map_err(|error| input.named_in(error))?;
     if !matches!(
         report.conclusion.kind,
         Cause::NothingUnusual | Cause::Damaged

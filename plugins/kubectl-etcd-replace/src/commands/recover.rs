@@ -57,7 +57,7 @@ pub struct RecoverArgs {
     /// Use this member's data instead of the newest, or with NAME:PATH a copy on its node; with --snapshot, replay its log on the snapshot
     #[arg(long, value_name = "NAME")]
     pub source: Option<String>,
-    /// Restore this snapshot, which may be in a zip or gzip file, instead of a member's data
+    /// Restore this snapshot, which may be in an archive, instead of a member's data
     #[arg(long, value_name = "FILE", value_parser = existing_file)]
     pub snapshot: Option<PathBuf>,
     /// State that this member's machine will never start with its old data again (can be repeated)

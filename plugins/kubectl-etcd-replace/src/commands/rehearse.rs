@@ -40,7 +40,7 @@ pub struct RehearseArgs {
     /// The number of members (default: as many as the real cluster has, or 3)
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=9), help_heading = "Rehearsal")]
     pub members: Option<u8>,
-    /// Load this snapshot of a real cluster, which may be in a zip or gzip file
+    /// Load this snapshot of a real cluster, which may be in an archive
     #[arg(long, value_name = "FILE", help_heading = "Rehearsal")]
     pub snapshot: Option<PathBuf>,
     /// Corrupt enough members to lose the quorum, and rehearse `recover`

@@ -11,7 +11,6 @@ use engine::command;
 use engine::interrupt::cancel_on_interrupt;
 use operations::undelete::{Namespaces, Request, Undeletion};
 
-use super::recover::existing_file;
 use crate::args::{ModeArgs, RunArgs};
 
 const EXAMPLES: &str = "\
@@ -45,13 +44,21 @@ pub struct UndeleteArgs {
     /// A snapshot, archive or data directory, or MEMBER:/PATH on a node [default: etcd's history]
     #[arg(long, value_name = "PATH", value_hint = ValueHint::AnyPath)]
     from: Option<PathBuf>,
-    /// The EncryptionConfiguration for --from [default: that of the nodes, with --ssh]
-    #[arg(long, value_name = "FILE", value_parser = existing_file, requires = "from")]
+    /// The EncryptionConfiguration for --from, as a file or a pipe [default: that of the nodes, with --ssh]
+    #[arg(long, value_name = "FILE", value_parser = file_or_pipe, requires = "from")]
     encryption_config: Option<PathBuf>,
     #[command(flatten)]
     mode: ModeArgs,
     #[command(flatten)]
     run: RunArgs,
+}
+
+/// With a pipe such as `<(sops -d FILE)`, the keys stay off the disk.
+fn file_or_pipe(text: &str) -> std::io::Result<PathBuf> {
+    if std::fs::metadata(text)?.is_dir() {
+        return Err(std::io::ErrorKind::IsADirectory.into());
+    }
+    std::path::absolute(text)
 }
 
 pub async fn run(args: &UndeleteArgs, printer: Printer) -> Result<u8, ShownError> {
@@ -67,6 +74,7 @@ pub async fn run(args: &UndeleteArgs, printer: Printer) -> Result<u8, ShownError
         .as_mut()
         .filter(|it| cluster::data::split_node_path(it).is_none())
     {
+        *path = cluster::data::LocalInput::find(path)?;
         // `resume` may be run in another directory.
         *path = std::fs::metadata(&path)
             .and_then(|_| std::path::absolute(&path))
@@ -86,4 +94,10 @@ pub async fn run(args: &UndeleteArgs, printer: Printer) -> Result<u8, ShownError
     let mut undeletion =
         cancel_on_interrupt(Undeletion::open(run.environment(printer)?, request)).await?;
     command::start(&mut undeletion, args.mode.mode()).await
+}
+
+#[cfg(unix)]
+#[test]
+fn the_encryption_configuration_need_not_be_a_regular_file() {
+    assert!(file_or_pipe("/dev/null").is_ok() && file_or_pipe("/").is_err());
 }

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 
+use base::error::Explain as _;
 use docker_client::Engine;
 
 use super::error::RehearsalError;
@@ -25,8 +26,10 @@ pub async fn restore(
         path: snapshot.display().to_string(),
         why,
     };
-    let unpacked = archive::TemporarySnapshot::unpack(snapshot)
-        .map_err(|error| snapshot_error(error.causes().join(": ")))?;
+    let unpacked = archive::TemporarySnapshot::unpack(snapshot).map_err(|error| {
+        let hint = error.hint().map(|hint| format!(". {hint}"));
+        snapshot_error(format!("{}{}", error.problem, hint.unwrap_or_default()))
+    })?;
     let snapshot = unpacked.as_ref().map_or(snapshot, |file| file.path());
     let volume = names::snapshot_volume(id);
     engine.create_volume(&volume, (names::LABEL, id)).await?;

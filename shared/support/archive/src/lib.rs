@@ -4,6 +4,8 @@
 //!
 //! The name of an entry is never used as a path, and only the snapshot is written.
 
+mod error;
+mod format;
 mod limits;
 mod temporary;
 #[cfg(test)]
@@ -11,6 +13,8 @@ mod tests;
 mod unpack;
 mod walk;
 
+pub use error::{Problem, UnpackError};
+pub use format::{Format, HEAD_BYTES, Packing, is_companion};
 pub use temporary::TemporarySnapshot;
 pub use unpack::unpack;
 pub use walk::{Stream, Visitor, walk};

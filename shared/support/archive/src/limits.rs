@@ -11,6 +11,8 @@ const MAX_ENTRIES: u64 = 500_000;
 const MAX_EXPANSION: u64 = 500;
 /// The expansion is not limited below this size.
 const MIN_ALLOWED_BYTES: u64 = 64 << 20;
+/// Limits long names and extended headers, which the tar crate keeps in memory.
+pub(crate) const TAR_HEADER_BYTES: u64 = 1 << 20;
 const MAX_NESTING: u64 = 3;
 const MAX_DIRECTORY_DEPTH: u64 = 64;
 

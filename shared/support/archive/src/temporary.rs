@@ -4,10 +4,10 @@
 
 use std::path::{Path, PathBuf};
 
-use base::error::ShownError;
 use tempfile::NamedTempFile;
 
-use crate::unpack::{Format, extract, unpack_error};
+use crate::error::UnpackError;
+use crate::unpack::{extract, unpack_with};
 
 /// A private file in the system's temporary directory. It is removed on drop.
 pub struct TemporarySnapshot {
@@ -17,24 +17,20 @@ pub struct TemporarySnapshot {
 }
 
 impl TemporarySnapshot {
-    /// Unpacks the snapshot in `archive`. Returns `None` if that is not a zip or gzip file.
+    /// Unpacks the snapshot in `archive`. Returns `None` if that is not packed.
     ///
     /// # Errors
-    /// The archive is damaged, exceeds a limit or does not have exactly one snapshot, or the disk is full.
-    pub fn unpack(archive: &Path) -> Result<Option<Self>, ShownError> {
-        let Some(format) = Format::detect(archive) else {
-            return Ok(None);
-        };
-        let unpack = || -> std::io::Result<_> {
+    /// See [`Problem`](crate::Problem).
+    pub fn unpack(archive: &Path) -> Result<Option<Self>, UnpackError> {
+        unpack_with(archive, |packing| {
             let (mut file, temp_path) = NamedTempFile::new()?.into_parts();
             let (path, temp_path) = unlink_if_possible(&file, temp_path);
-            extract(archive, format, &mut file, &std::env::temp_dir())?;
-            Ok(Some(Self {
+            extract(archive, packing, &mut file, &std::env::temp_dir())?;
+            Ok(Self {
                 path,
                 _file: Box::new((file, temp_path)),
-            }))
-        };
-        unpack().map_err(|error| unpack_error(archive, &error))
+            })
+        })
     }
 
     pub fn path(&self) -> &Path {

@@ -1,16 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Extracts the etcd snapshot from a zip or gzip file, within [`MAX_BYTES`] and the free space.
+//! Extracts the etcd snapshot from a packed file, within [`MAX_BYTES`] and the free space. Every entry is
+//! examined, and an archive that holds any other data of etcd is refused.
 
+use std::cell::Cell;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read, Write as _};
 use std::path::Path;
 
-use base::error::ShownError;
 use base::human::human_bytes;
 use cli::system::{free_bytes, private_file};
-use flate2::read::{DeflateDecoder, MultiGzDecoder};
+use flate2::read::DeflateDecoder;
 use rawzip::{CompressionMethod, FileReader, ZipArchive, ZipArchiveEntryWayfinder};
+
+use crate::error::{Problem, UnpackError};
+use crate::format::{Format, Packing, declared_bytes, is_companion, read_head};
+use crate::limits::{MeteredReader, TAR_HEADER_BYTES};
 
 type Zip = ZipArchive<FileReader>;
 /// An entry's position in the zip file, and its compression.
@@ -18,111 +23,199 @@ type Entry = (ZipArchiveEntryWayfinder, CompressionMethod);
 
 /// Twice the largest quota that etcd recommends.
 const MAX_BYTES: u64 = 16 << 30;
-/// The snapshot archives of Kubernetes distributions have one or two entries.
-const MAX_ENTRIES: usize = 64;
-/// Enough for the two meta pages that begin a bbolt database, at the largest page size.
-const HEAD_BYTES: u64 = 128 << 10;
-const BBOLT_MAGIC: u32 = 0xED0C_DAED;
-
-#[derive(Clone, Copy)]
-pub(crate) enum Format {
-    Zip,
-    Gzip,
-}
-
-impl Format {
-    pub(crate) fn detect(path: &Path) -> Option<Self> {
-        // Opening a named pipe would block.
-        if !path.is_file() {
-            return None;
-        }
-        let mut head = [0; 4];
-        File::open(path).ok()?.read_exact(&mut head).ok()?;
-        match head {
-            [b'P', b'K', 3, 4] => Some(Self::Zip),
-            [0x1f, 0x8b, ..] => Some(Self::Gzip),
-            _ => None,
-        }
-    }
-}
+/// Enough for a snapshot together with the certificates and manifests of a control plane.
+pub(crate) const MAX_ENTRIES: usize = 1000;
 
 /// Writes the snapshot in `archive` to the private file `to`. Returns false, and writes nothing, if
-/// `archive` is not a zip or gzip file.
+/// `archive` is not packed.
 ///
 /// # Errors
-/// The archive is damaged, exceeds a limit or does not have exactly one snapshot, or the disk is full.
-/// No file is left.
-pub fn unpack(archive: &Path, to: &Path) -> Result<bool, ShownError> {
-    let Some(format) = Format::detect(archive) else {
-        return Ok(false);
-    };
-    let unpack = || {
+/// See [`Problem`]. No file is left.
+pub fn unpack(archive: &Path, to: &Path) -> Result<bool, UnpackError> {
+    let unpacked = unpack_with(archive, |packing| {
         let mut file = private_file()
             .write(true)
             .create(true)
             .truncate(true)
             .open(to)?;
-        extract(archive, format, &mut file, to.parent().unwrap_or(to))
+        extract(archive, packing, &mut file, to.parent().unwrap_or(to)).inspect_err(|_| {
+            let _ = fs::remove_file(to);
+        })
+    });
+    Ok(unpacked?.is_some())
+}
+
+/// Calls `extract` if `archive` is packed.
+pub(crate) fn unpack_with<T>(
+    archive: &Path,
+    extract: impl FnOnce(&mut Packing) -> Result<T, Problem>,
+) -> Result<Option<T>, UnpackError> {
+    let Some(Format::Packed(mut packing)) = Format::of_file(archive) else {
+        return Ok(None);
     };
-    unpack().map(|()| true).map_err(|error| {
-        let _ = fs::remove_file(to);
-        unpack_error(archive, &error)
+    let extracted = extract(&mut packing);
+    extracted.map(Some).map_err(|problem| UnpackError {
+        path: archive.to_owned(),
+        packing,
+        problem,
     })
 }
 
-pub(crate) fn unpack_error(archive: &Path, error: &io::Error) -> ShownError {
-    ShownError::unknown(format!("cannot unpack \"{}\"", archive.display())).caused_by(error)
-}
-
-/// Writes the snapshot to `to`, if it fits in the free space of its `directory`.
+/// Writes the snapshot to `to`, if it fits in the free space of its `directory`. If a tar file was compressed,
+/// `packing` becomes [`Packing::Tar`], because tar unpacks both layers.
 pub(crate) fn extract(
     archive: &Path,
-    format: Format,
+    packing: &mut Packing,
     to: &mut File,
     directory: &Path,
-) -> io::Result<()> {
+) -> Result<(), Problem> {
     let file = File::open(archive)?;
-    let space = FreeSpace {
-        directory,
-        free: free_bytes(directory)?,
-    };
     check_size_limit(file.metadata()?.len())?;
-    match format {
-        Format::Gzip => copy_snapshot(MultiGzDecoder::new(file), to, &space),
-        Format::Zip => {
-            let mut buffer = vec![0; rawzip::RECOMMENDED_BUFFER_SIZE];
-            let zip = ZipArchive::from_file(file, &mut buffer).map_err(io::Error::other)?;
-            let (wayfinder, method) = snapshot_entry(&zip, &mut buffer)?;
-            space.check(wayfinder.uncompressed_size_hint())?;
-            copy_snapshot(open_zip_entry(&zip, (wayfinder, method))?, to, &space)
+    let mut contents = Contents {
+        to,
+        space: FreeSpace {
+            directory,
+            free: free_bytes(directory)?,
+        },
+        entries: 0,
+        has_snapshot: false,
+        has_text: false,
+        has_unknown: false,
+        nested: None,
+    };
+    match *packing {
+        Packing::Zip => contents.read_zip(file)?,
+        Packing::Tar | Packing::Gzip | Packing::Xz => {
+            let mut stream = packing.decoder(file);
+            let head = read_head(&mut stream)?;
+            let mut stream = head.as_slice().chain(stream);
+            if Format::of(&head) == Format::Packed(Packing::Tar) {
+                *packing = Packing::Tar;
+                contents.read_tar(&mut stream)?;
+            } else {
+                // A job that failed can have compressed its error message.
+                contents.has_unknown = true;
+                contents.read_file("", &mut stream)?;
+            }
         }
+        other => return Err(Problem::Unsupported(other)),
+    }
+    match contents.nested {
+        Some(inner) => Err(Problem::Nested(inner)),
+        None if contents.has_snapshot => Ok(()),
+        None if contents.has_text && !contents.has_unknown => Err(Problem::OnlyText),
+        None => Err(Problem::NoSnapshot),
     }
 }
 
-/// Finds the one entry that begins like a bbolt database. Fails if there are none or several.
-fn snapshot_entry(zip: &Zip, buffer: &mut [u8]) -> io::Result<Entry> {
-    let (mut records, mut snapshots) = (zip.entries(buffer), Vec::new());
-    // The extra iteration finds the end of an archive that has exactly `MAX_ENTRIES` entries.
-    for _ in 0..=MAX_ENTRIES {
-        let Some(record) = records.next_entry().map_err(io::Error::other)? else {
-            return match snapshots[..] {
-                [entry] => Ok(entry),
-                [] => Err(no_snapshot()),
-                _ => Err(io::Error::other(
-                    "it contains several snapshots; unpack the one that you need",
-                )),
-            };
-        };
-        let entry = (record.wayfinder(), record.compression_method());
-        // RKE1's state file holds the cluster's private keys, so it is not even decompressed.
-        let is_skipped = record.is_dir() || record.file_path().as_ref().ends_with(b".rkestate");
-        if !is_skipped && declared_bytes(&read_head(&mut open_zip_entry(zip, entry)?)?).is_some() {
-            snapshots.push(entry);
+/// What the entries so far have held.
+struct Contents<'a> {
+    to: &'a mut File,
+    space: FreeSpace<'a>,
+    entries: usize,
+    has_snapshot: bool,
+    has_text: bool,
+    /// Whether a file may be a snapshot that is encrypted or damaged.
+    has_unknown: bool,
+    nested: Option<Packing>,
+}
+
+impl Contents<'_> {
+    fn read_zip(&mut self, file: File) -> Result<(), Problem> {
+        let mut buffer = vec![0; rawzip::RECOMMENDED_BUFFER_SIZE];
+        let zip = ZipArchive::from_file(file, &mut buffer).map_err(io::Error::other)?;
+        let (mut records, mut files) = (zip.entries(&mut buffer), Vec::new());
+        // All names are checked first, so that a data directory is refused before its database is written.
+        while let Some(record) = records.next_entry().map_err(io::Error::other)? {
+            let name = self.check_entry(record.file_path().as_ref())?;
+            let method = record.compression_method();
+            if record.is_dir() || is_companion(&name) {
+                continue;
+            }
+            if record.flags().is_encrypted() {
+                return Err(Problem::Password);
+            }
+            if ![CompressionMethod::STORE, CompressionMethod::DEFLATE].contains(&method) {
+                return Err(Problem::ZipMethod(method.to_string()));
+            }
+            files.push((name, (record.wayfinder(), method)));
         }
+        for (name, entry) in files {
+            self.read_file(&name, &mut open_zip_entry(&zip, entry)?)?;
+        }
+        Ok(())
     }
-    Err(io::Error::other(format!(
-        "it has more than {MAX_ENTRIES} entries"
-    )))
+
+    fn read_tar(&mut self, reader: &mut dyn Read) -> Result<(), Problem> {
+        // To limit the size of headers, each entry permits reading only its own data and one more header.
+        let (allowed_bytes, total_bytes) = (Cell::new(TAR_HEADER_BYTES), Cell::new(0));
+        let mut archive = tar::Archive::new(MeteredReader(reader, |bytes| {
+            total_bytes.set(total_bytes.get() + bytes);
+            let remaining = allowed_bytes.get().checked_sub(bytes);
+            allowed_bytes.set(
+                remaining
+                    .ok_or_else(|| io::Error::other("a tar header exceeds the limit of 1 MiB"))?,
+            );
+            Ok(())
+        }));
+        // Read to the very end, where a decoder verifies its checksum and another archive may be appended.
+        archive.set_ignore_zeros(true);
+        for entry in archive.entries()? {
+            let mut entry = entry?;
+            let (kind, bytes) = (entry.header().entry_type(), entry.size());
+            check_size_limit(bytes.saturating_add(total_bytes.get()))?;
+            allowed_bytes.set(bytes + TAR_HEADER_BYTES);
+            let name = self.check_entry(&entry.path_bytes())?;
+            if (kind.is_file() || kind.is_gnu_sparse()) && !is_companion(&name) {
+                // The library fails at the next header if the file ends within this entry.
+                self.read_file(&name, &mut entry)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Counts an entry, and returns its name with forward slashes.
+    fn check_entry(&mut self, name: &[u8]) -> Result<String, Problem> {
+        let name = format!("/{}", String::from_utf8_lossy(name).replace('\\', "/"));
+        // With `--wal-dir`, only the place of the database shows that a log belongs to it.
+        if name.ends_with(".wal") || name.ends_with("/snap/db") {
+            return Err(Problem::DataDirectory);
+        }
+        self.entries += 1;
+        if self.entries > MAX_ENTRIES {
+            return Err(Problem::TooManyEntries);
+        }
+        Ok(name)
+    }
+
+    fn read_file(&mut self, name: &str, from: &mut dyn Read) -> Result<(), Problem> {
+        let head = read_head(from)?;
+        match Format::of(&head) {
+            Format::Database if self.has_snapshot => return Err(Problem::SeveralSnapshots),
+            Format::Database => {
+                self.has_snapshot = true;
+                self.copy_snapshot(&head, from)?;
+            }
+            Format::Packed(inner) => self.nested = Some(inner),
+            Format::Text if !name.contains(".db") => self.has_text = true,
+            Format::Text | Format::Blank | Format::Unknown => self.has_unknown = true,
+        }
+        Ok(())
+    }
+
+    fn copy_snapshot(&mut self, head: &[u8], rest: &mut dyn Read) -> io::Result<()> {
+        // Take the size from the database's meta pages, because gzip cannot record a size above 4 GiB.
+        self.space.check(declared_bytes(head).unwrap_or_default())?;
+        let limit = self
+            .space
+            .free
+            .map_or(MAX_BYTES, |free| free.min(MAX_BYTES));
+        let mut to = BufWriter::with_capacity(1 << 20, &mut *self.to);
+        // One byte beyond the limit is enough to make the check fail.
+        let mut contents = head.chain(rest).take(limit + 1);
+        self.space.check(io::copy(&mut contents, &mut to)?)?;
+        to.flush()
+    }
 }
 
 /// Opens a zip entry. The reader verifies the size and the checksum at the end.
@@ -138,46 +231,6 @@ pub(crate) fn open_zip_entry(zip: &Zip, (wayfinder, method): Entry) -> io::Resul
         }
     };
     Ok(entry.verifying_reader(reader))
-}
-
-fn copy_snapshot(mut from: impl Read, to: &mut File, space: &FreeSpace<'_>) -> io::Result<()> {
-    let head = read_head(&mut from)?;
-    // Take the size from the database's meta pages, because gzip cannot record a size above 4 GiB.
-    space.check(declared_bytes(&head).ok_or_else(no_snapshot)?)?;
-    let limit = space.free.map_or(MAX_BYTES, |free| free.min(MAX_BYTES));
-    let mut to = BufWriter::with_capacity(1 << 20, to);
-    // One byte beyond the limit is enough to make the check fail.
-    let mut contents = head.as_slice().chain(from).take(limit + 1);
-    space.check(io::copy(&mut contents, &mut to)?)?;
-    to.flush()
-}
-
-fn read_head(from: &mut impl Read) -> io::Result<Vec<u8>> {
-    let mut head = Vec::new();
-    from.take(HEAD_BYTES).read_to_end(&mut head)?;
-    Ok(head)
-}
-
-/// Returns the database size that bbolt's meta pages declare, or `None` if `head` has no meta page. Either of
-/// the two pages may be damaged, so the smaller size counts.
-fn declared_bytes(head: &[u8]) -> Option<u64> {
-    // The second page starts at the page size, which is unknown, so every size from 4 to 64 KiB is tried.
-    let offsets_kib: [usize; 6] = [0, 4, 8, 16, 32, 64];
-    let pages = offsets_kib.iter().filter_map(|kib| head.get(kib * 1024..));
-    pages.filter_map(size_in_meta_page).min()
-}
-
-fn size_in_meta_page(page: &[u8]) -> Option<u64> {
-    let magic = u32::from_le_bytes(*page.get(16..)?.first_chunk()?);
-    let page_size = u32::from_le_bytes(*page.get(24..)?.first_chunk()?);
-    let page_count = u64::from_le_bytes(*page.get(56..)?.first_chunk()?);
-    (magic == BBOLT_MAGIC).then_some(page_count.saturating_mul(page_size.into()))
-}
-
-fn no_snapshot() -> io::Error {
-    io::Error::other(
-        "it does not contain an etcd snapshot. Unpack a tar file or a nested archive yourself",
-    )
 }
 
 fn check_size_limit(bytes: u64) -> io::Result<()> {

@@ -4,21 +4,16 @@
 
 use std::cell::Cell;
 use std::fs::{self, File};
-use std::io::{self, BufReader, Cursor, Read};
+use std::io::{self, Cursor, Read};
 use std::path::Path;
 
-use flate2::read::MultiGzDecoder;
-use lzma_rust2::XzReader;
 use rawzip::ZipArchive;
 
-use crate::limits::{LimitTracker, MeteredReader};
-use crate::unpack::{Format, open_zip_entry};
+use crate::format::{Format, Packing};
+use crate::limits::{LimitTracker, MeteredReader, TAR_HEADER_BYTES};
+use crate::unpack::open_zip_entry;
 
 const PEEK_BYTES: usize = 32 << 10;
-/// Enough for the 64 MiB dictionary of `xz -9`.
-const XZ_MEMORY_KIB: u32 = 72 << 10;
-/// Limits long names and extended headers, which the tar crate keeps in memory.
-const TAR_HEADER_BYTES: u64 = 1 << 20;
 const ARCHIVE_SUFFIXES: [&str; 6] = [".tar", ".tar.gz", ".tgz", ".tar.xz", ".txz", ".zip"];
 
 /// The decompressed contents of a file.
@@ -134,8 +129,8 @@ impl Walker<'_> {
         let bytes = file.metadata()?.len();
         self.limits.check_size(bytes)?;
         self.limits.add_stored(bytes);
-        match Format::detect(disk_path) {
-            Some(Format::Zip) => self.walk_zip(file, path),
+        match Format::of_file(disk_path) {
+            Some(Format::Packed(Packing::Zip)) => self.walk_zip(file, path),
             _ => self.walk_stream(&mut file, path, /* nesting */ 0),
         }
     }
@@ -143,14 +138,8 @@ impl Walker<'_> {
     /// Decompresses a stream if necessary, and visits it. `nesting` counts the archives around it.
     fn walk_stream(&mut self, reader: &mut dyn Read, path: &str, nesting: u64) -> io::Result<()> {
         let stream = Stream::new(reader)?;
-        // These are the magic numbers of gzip and xz.
-        let decoder: Box<dyn Read> = match stream.peek() {
-            [0x1f, 0x8b, ..] => Box::new(MultiGzDecoder::new(stream)),
-            [0xfd, b'7', b'z', b'X', b'Z', ..] => Box::new(XzReader::new_mem_limit(
-                BufReader::new(stream),
-                /* allow_multiple_streams */ true,
-                XZ_MEMORY_KIB,
-            )),
+        let decoder = match Packing::by_signature(stream.peek()) {
+            Some(packing @ (Packing::Gzip | Packing::Xz)) => packing.decoder(stream),
             _ => return self.walk_decompressed(stream, path, nesting),
         };
         let limits = self.limits;
@@ -164,8 +153,7 @@ impl Walker<'_> {
         path: &str,
         nesting: u64,
     ) -> io::Result<()> {
-        // A tar header has its magic string at byte 257.
-        if !matches!(stream.peek().get(257..263), Some(b"ustar\0" | b"ustar ")) {
+        if Packing::by_signature(stream.peek()) != Some(Packing::Tar) {
             self.visitor.file(path, &mut stream);
             return Ok(());
         }

@@ -2,6 +2,7 @@
 
 //! Finds backups on this machine and on the nodes, and checks them where they are.
 
+mod candidate;
 mod newest;
 mod search;
 

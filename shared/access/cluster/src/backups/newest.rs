@@ -12,6 +12,7 @@ use jiff::Timestamp;
 use kube_objects::Profile;
 use model::{DataHome, Observation};
 
+use super::candidate::{Candidate, examine};
 use super::search::{self, Backup};
 use crate::access::Settings;
 use crate::control_plane::ApiServers;
@@ -47,28 +48,27 @@ pub async fn check_newest(
         })
     };
     for file in files.iter().filter(|it| !is_live(it)).take(MAX_FILES) {
-        let is_backup = match read_database_state(|offset, limit| file.read(offset, limit)).await {
+        let candidate = match read_database_state(|offset, limit| file.read(offset, limit)).await {
             // This machine keeps the snapshots of every cluster in one directory.
-            Some(DatabaseState::Readable { members, .. }) => {
-                path.is_some() || file.node.is_some() || is_of(observation, &members)
+            Some(DatabaseState::Readable { members, .. })
+                if path.is_none() && file.node.is_none() && !is_of(observation, &members) =>
+            {
+                continue;
             }
-            // A backup that failed can be empty.
             _ => {
-                let name = file.path.rsplit('/').next().unwrap_or_default();
-                let has_meta_page = file
-                    .read(0, 8192)
-                    .await
-                    .is_some_and(|it| etcd_files::format::read_metas(&&it[..])[0].is_ok());
-                has_meta_page
-                    || path == Some(&file.path)
-                    || [".db", "snap", ".zip"].iter().any(|it| name.contains(it))
-                    || name.ends_with(".gz")
+                let _progress = settings
+                    .progress
+                    .map(|it| it.progress("opening a backup", None));
+                examine(file, path == Some(&file.path)).await
             }
         };
-        if is_backup {
-            report.newest = Some(check(settings, observation, file).await);
-            break;
-        }
+        let opened = match candidate {
+            Candidate::Unrelated => continue,
+            Candidate::Readable(unpacked) => Ok(unpacked),
+            Candidate::NotRead(reason) => Err(reason),
+        };
+        report.newest = Some(check(settings, observation, file, opened).await);
+        break;
     }
     report
 }
@@ -81,7 +81,13 @@ fn is_of(observation: &Observation, stored: &[Member]) -> bool {
     })
 }
 
-async fn check(settings: &Settings, observation: &Observation, file: &Backup) -> NewestBackup {
+/// `opened` has the copy of a packed file, or the reason why the file cannot be checked.
+async fn check(
+    settings: &Settings,
+    observation: &Observation,
+    file: &Backup,
+    opened: Result<Option<TemporarySnapshot>, String>,
+) -> NewestBackup {
     let _progress = settings
         .progress
         .map(|it| it.progress("checking the newest backup", None));
@@ -96,7 +102,7 @@ async fn check(settings: &Settings, observation: &Observation, file: &Backup) ->
         has_these_members: None,
         fit: Vec::new(),
     };
-    match read(file, &servers).await {
+    match read(file, opened, &servers).await {
         Err(reason) => newest.condition = Condition::NotChecked(reason),
         Ok((summary, _)) if !summary.is_sound => newest.condition = Condition::Damaged,
         Ok((summary, profile)) => {
@@ -120,12 +126,11 @@ async fn check(settings: &Settings, observation: &Observation, file: &Backup) ->
 
 async fn read(
     file: &Backup,
+    opened: Result<Option<TemporarySnapshot>, String>,
     servers: &ApiServers,
 ) -> Result<(DatabaseSummary, Option<Profile>), String> {
+    let unpacked = opened?;
     if let Some(node) = file.node.as_ref().filter(|it| !it.is_local()) {
-        if matches!(file.read(0, 2).await.as_deref(), Some(b"PK" | b"\x1f\x8b")) {
-            return Err("it is compressed, and nothing is unpacked on a node. Copy it to this machine, and name it with `--backups`".to_owned());
-        }
         let summary: DatabaseSummary = node.inspect(&["database", &file.path]).await?;
         let profile = if summary.is_sound {
             node.inspect(&["profile", &file.path]).await?
@@ -135,20 +140,18 @@ async fn read(
         return Ok((summary, profile));
     }
     let read = async {
-        let given = file.path.clone();
+        let path = unpacked
+            .as_ref()
+            .map_or(file.path.as_ref(), TemporarySnapshot::path);
+        let checked = path.to_owned();
         let check = tokio::task::spawn_blocking(move || {
-            let unpacked = TemporarySnapshot::unpack(given.as_ref())?;
-            let path = unpacked
-                .as_ref()
-                .map_or(given.as_ref(), TemporarySnapshot::path)
-                .to_owned();
-            let report = etcd_files::check_file(&path, CheckOptions::default(), &|_| {})?;
-            Ok::<_, ShownError>((DatabaseSummary::from(&report), path, unpacked))
+            etcd_files::check_file(&checked, CheckOptions::default(), &|_| {})
         });
-        let (summary, path, _unpacked) = check
+        let report = check
             .await
             .map_err(|error| ShownError::unknown(error.to_string()))??;
-        Ok((summary, servers.profile_of(&path).await?))
+        let summary = DatabaseSummary::from(&report);
+        Ok((summary, servers.profile_of(path).await?))
     };
     read.await.map_err(|error: ShownError| {
         error
@@ -194,4 +197,83 @@ async fn storage(observation: &Observation, file: &Backup) -> Option<Storage> {
             Storage::OtherFileSystem
         },
     )
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::time::{Duration, SystemTime};
+
+    use super::*;
+    use crate::access::Environment;
+    use crate::access::args::AccessArgs;
+
+    /// Runs `script` beside the old, sound `old.db`, and checks the backups at `name` in that directory.
+    async fn newest_after(script: &str, name: &str) -> NewestBackup {
+        let directory = tempfile::tempdir().unwrap();
+        let old = directory.path().join("old.db");
+        let sound = include_bytes!("../../../../../tests/fixtures/db/etcd-3.5.1-snapshot.db");
+        std::fs::write(&old, sound).unwrap();
+        let old = std::fs::File::options().write(true).open(old).unwrap();
+        old.set_modified(SystemTime::now() - Duration::from_secs(3600))
+            .unwrap();
+        let mut shell = std::process::Command::new("sh");
+        assert!(
+            shell
+                .args(["-ec", script])
+                .current_dir(&directory)
+                .status()
+                .unwrap()
+                .success()
+        );
+        let settings =
+            Settings::merge(&AccessArgs::default(), &Environment::default(), None).unwrap();
+        let path = directory.path().join(name);
+        let observation = diagnosis::testing::cluster(3);
+        let report = check_newest(&settings, &observation, path.to_str(), directory.path()).await;
+        report.newest.unwrap()
+    }
+
+    #[tokio::test]
+    async fn an_archive_is_checked_whether_it_is_named_or_found() {
+        for name in ["new.tar.gz", ""] {
+            let newest = newest_after("tar -czf new.tar.gz old.db", name).await;
+            assert!(newest.location.contains("new.tar.gz"), "{newest:?}");
+            assert_eq!(newest.condition, Condition::Sound);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_format_that_was_not_read_is_neither_damaged_nor_passed_over() {
+        for (script, expected) in [
+            (r"printf '\050\265\057\375' > new", "zstd -d"),
+            ("printf Salted__ > new.db", "OpenSSL"),
+            (r"printf '\001\002\003' > new", "format is unknown"),
+            (
+                "mkdir snap; cp old.db snap/db; tar -cf new snap; rm -r snap",
+                "data directory",
+            ),
+        ] {
+            let newest = newest_after(script, "").await;
+            assert!(
+                matches!(&newest.condition, Condition::NotChecked(reason) if reason.contains(expected)),
+                "{newest:?}"
+            );
+        }
+    }
+
+    #[tokio::test]
+    async fn damage_is_reported_and_unrelated_files_are_passed_over() {
+        for script in [
+            ": > new.tar.zst",
+            "cp old.db new; dd if=/dev/zero of=new bs=4096 count=2 conv=notrunc",
+        ] {
+            assert_eq!(
+                newest_after(script, "").await.condition,
+                Condition::Damaged,
+                "{script}"
+            );
+        }
+        let others = "echo text > notes; tar -czf pki.tar.gz notes; gzip < old.db > static_kuberesources_1.tar.gz";
+        assert!(newest_after(others, "").await.location.contains("old.db"));
+    }
 }

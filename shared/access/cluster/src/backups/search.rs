@@ -31,18 +31,9 @@ const DATED_DIRECTORIES: [(&str, &str, &str); 2] = [
 /// kubeadm copies the data directory, so this file has no checksum.
 const KUBEADM_DB: &str = "etcd/member/snap/db";
 
-/// Partial copies, salvage reviews, RKE1's state, and tarballs such as OpenShift's pod resources.
-const OTHER_SUFFIXES: [&str; 10] = [
-    ".part",
-    ".txt",
-    ".rkestate",
-    ".tar.gz",
-    ".tgz",
-    ".log",
-    ".sha256",
-    ".md5",
-    ".json",
-    ".sh",
+/// Partial copies, salvage reviews, and what backup jobs keep beside their results.
+const OTHER_SUFFIXES: [&str; 9] = [
+    ".part", ".txt", ".sig", ".sha512", ".log", ".sha256", ".md5", ".json", ".sh",
 ];
 /// The limits of the search below a path that the user has named.
 const LEVELS: usize = 3;
@@ -121,7 +112,7 @@ pub async fn in_usual_places(
         }
         backups.extend(files_below(&&*machine, Some(&machine), Vec::from_iter(roots), 1).await);
     }
-    newest_first(backups)
+    newest_first(backups, None)
 }
 
 /// Searches a file or directory on this machine and, if its path is absolute, on each node.
@@ -135,14 +126,16 @@ pub(super) async fn below(settings: &Settings, path: &str) -> Vec<Backup> {
         }
     }
     backups.extend(files_below(&LocalDisk, None, vec![path.to_owned()], LEVELS).await);
-    newest_first(backups)
+    newest_first(backups, Some(path))
 }
 
-fn newest_first(mut backups: Vec<Backup>) -> Vec<Backup> {
+/// The file that the user has `named` counts whatever its name is.
+fn newest_first(mut backups: Vec<Backup>, named: Option<&str>) -> Vec<Backup> {
     // The paths are printed, so they must not contain control characters.
     backups.retain(|it| {
-        !it.path.contains(controls_terminal)
-            && !OTHER_SUFFIXES.iter().any(|end| it.path.ends_with(end))
+        let is_other = archive::is_companion(&it.path)
+            || OTHER_SUFFIXES.iter().any(|end| it.path.ends_with(end));
+        !it.path.contains(controls_terminal) && (!is_other || named == Some(&it.path))
     });
     backups.sort_by_key(|it| std::cmp::Reverse(it.modified));
     backups

@@ -2,8 +2,10 @@
 
 //! Compares etcd data wherever it is: on this machine, on a node or in a running member.
 
+mod input;
 mod running;
 mod stored;
 
+pub use input::LocalInput;
 pub use running::{RunningCluster, ServedData, split_node_path};
 pub use stored::StoredData;

@@ -56,15 +56,28 @@ impl RunningCluster {
     }
 
     /// The files at `path` on the node of `member`.
-    pub fn on_node(&self, member: &str, path: &str) -> Result<StoredData, ShownError> {
+    pub async fn on_node(&self, member: &str, path: &str) -> Result<StoredData, ShownError> {
         let node = self.settings.nodes.all().into_iter().find(|node| node.has_name(member)).ok_or_else(|| {
             let members = labels(&ClusterView::new(&self.observation).members);
             ShownError::usage(format!("\"{member}:{path}\" is not a local file, and no node named \"{member}\" was reached"))
                 .with_hint(format!("Reach its node with `--ssh USER@ADDRESS`. The members are {members}."))
         })?;
+        let machine = node.machine?;
+        if let Ok(head) = machine.read_range(path, 0, archive::HEAD_BYTES).await
+            && let archive::Format::Packed(packing) = archive::Format::of(&head)
+        {
+            return Err(ShownError::unknown(format!(
+                "\"{member}:{path}\" is {}, and nothing is unpacked on a node",
+                packing.description()
+            ))
+            .with_hint(format!(
+                "Copy it to this machine, or unpack it there with `{}`.",
+                packing.unpack_command(path.as_ref())
+            )));
+        }
         Ok(StoredData::new(
             &format!("{member}:{path}"),
-            Some(node.machine?),
+            Some(machine),
             Location::Path(path.into()),
         ))
     }
@@ -242,12 +255,13 @@ impl ServedData {
     }
 }
 
-/// Splits `MEMBER:/PATH`. An existing file and a Windows drive letter take precedence.
+/// Splits `MEMBER:/PATH`. An existing file, a URL and a Windows drive letter take precedence.
 pub fn split_node_path(argument: &std::path::Path) -> Option<(&str, &str)> {
     let (member, path) = argument.to_str()?.split_once(':')?;
     (!argument.exists()
         && !argument.is_absolute()
         && !member.contains('/')
-        && path.starts_with('/'))
+        && path.starts_with('/')
+        && !path.starts_with("//"))
     .then_some((member, path))
 }

@@ -6,12 +6,11 @@ use std::fs::{self, File};
 use std::io::{BufReader, BufWriter, Read as _};
 use std::path::{Path, PathBuf};
 
-use archive::TemporarySnapshot;
 use base::error::ShownError;
 use base::human::human_age;
 use cli::system::{create_private_dir, private_file};
 use cluster::control_plane::parse_encryption_config;
-use cluster::data::{RunningCluster, StoredData, split_node_path};
+use cluster::data::{LocalInput, RunningCluster, split_node_path};
 use engine::Environment;
 use kube_objects::{EncryptionConfig, Extract, Selection};
 use serde::{Deserialize, Serialize};
@@ -74,20 +73,20 @@ impl<'a> Files<'a> {
                 .with_hint("Reach its node with `--ssh USER@ADDRESS`.")
             })?;
             let _progress = progress();
-            return cluster.on_node(member, path)?.extract(selection).await;
+            return cluster
+                .on_node(member, path)
+                .await?
+                .extract(selection)
+                .await;
         }
         if let Some(mut saved) = read_saved(from)? {
             saved.retain(selection);
             return Ok(saved);
         }
         let _progress = progress();
-        let unpacked = TemporarySnapshot::unpack(from)?;
-        StoredData::local(
-            &from.to_string_lossy(),
-            unpacked.as_ref().map_or(from, |it| it.path()),
-        )
-        .extract(selection)
-        .await
+        let input = LocalInput::open(from)?;
+        let extract = input.data().extract(selection).await;
+        extract.map_err(|error| input.named_in(error))
     }
 
     /// The `given` configuration, or else those of the API servers on the nodes.
@@ -98,20 +97,14 @@ impl<'a> Files<'a> {
                 None => Vec::new(),
             });
         };
-        let read = || {
-            if fs::metadata(path).is_ok_and(|it| it.len() > MAX_CONFIG_BYTES) {
-                return Err("it is larger than 1 MiB".to_owned());
-            }
-            parse_encryption_config(&String::from_utf8_lossy(
-                &fs::read(path).map_err(|error| error.to_string())?,
-            ))
-        };
-        let config = read().map_err(|cause| {
+        let config = read_config(path).map_err(|cause| {
             ShownError::usage(format!("cannot use {path:?} as an EncryptionConfiguration"))
                 .caused_by(cause)
-                .with_hint(
-                    "Name a copy of the file in the API server's `--encryption-provider-config`.",
-                )
+                .with_hint(if path.is_file() {
+                    "Name a copy of the file in the API server's `--encryption-provider-config`."
+                } else {
+                    "Name a file or a pipe. A pipe is read only once, so repeat `undelete` instead of resuming it."
+                })
         })?;
         Ok(vec![config])
     }
@@ -174,6 +167,18 @@ impl<'a> Files<'a> {
     }
 }
 
+/// `path` can be a pipe, which has no size.
+fn read_config(path: &Path) -> Result<EncryptionConfig, String> {
+    let mut bytes = Vec::new();
+    File::open(path)
+        .and_then(|file| file.take(MAX_CONFIG_BYTES + 1).read_to_end(&mut bytes))
+        .map_err(|error| error.to_string())?;
+    if bytes.len() as u64 > MAX_CONFIG_BYTES {
+        return Err("it is larger than 1 MiB".to_owned());
+    }
+    parse_encryption_config(&String::from_utf8_lossy(&bytes))
+}
+
 /// A file with values is private, and is kept with the snapshots instead of the journal.
 pub(super) fn save_private(
     directory: &Path,
@@ -211,4 +216,11 @@ pub(super) fn read_saved(path: &Path) -> Result<Option<Extract>, ShownError> {
             .with_hint("Name a backup with `--from FILE`.")
     })?;
     Ok(Some(saved.found))
+}
+
+#[cfg(unix)]
+#[test]
+fn an_endless_encryption_configuration_is_refused() {
+    let cause = read_config(Path::new("/dev/zero")).err();
+    assert_eq!(cause.as_deref(), Some("it is larger than 1 MiB"));
 }

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use base::human::pluralize;
 use base::shell::{join, quote};
@@ -55,12 +55,45 @@ fn counts<'k>(keys: impl IntoIterator<Item = &'k ObjectKey>) -> String {
     .join(", ")
 }
 
+/// Returns the end of the sentence that names a provider, and the remedy. `given` is `--encryption-config`.
+fn decryption_advice(problem: Undecryptable, given: Option<&Path>) -> (String, &'static str) {
+    match (problem, given) {
+        (Undecryptable::Kms, _) => (
+            "whose keys never leave its plugin".to_owned(),
+            "Only an API server can read them. Omit `--from` within minutes of the deletion, or restore the backup onto a spare cluster with that provider.",
+        ),
+        (Undecryptable::NoProvider, None) => (
+            "which was not found".to_owned(),
+            "Add `--encryption-config FILE`, or `--ssh USER@HOST` to use the API server's own file.",
+        ),
+        (Undecryptable::NoProvider, Some(path)) => (
+            format!("which {path:?} does not list for these resources"),
+            "Name the configuration from the time of the backup instead. It must list both the resource and that key.",
+        ),
+        (Undecryptable::WrongKey, None) => (
+            "and the key of that name does not decrypt them".to_owned(),
+            "Add `--encryption-config FILE` with the keys from the time of the backup.",
+        ),
+        (Undecryptable::WrongKey, Some(path)) => (
+            format!("and the key of that name in {path:?} does not decrypt them"),
+            "Name the configuration from the time of the backup instead.",
+        ),
+    }
+}
+
 impl Undeletion {
     fn kubectl(&self, words: &str) -> String {
         kubectl_with(&self.context.options.access_flags, words)
     }
 
     fn command(&self, request: &Request) -> String {
+        let mut request = request.clone();
+        // The name of a pipe means nothing to a later command.
+        if let Some(path) = &mut request.encryption_config
+            && (!path.is_file() || path.starts_with("/dev/fd") || path == Path::new("/dev/stdin"))
+        {
+            *path = "FILE".into();
+        }
         self.context.options.command(&request.arguments())
     }
 
@@ -144,22 +177,12 @@ impl Undeletion {
     pub(super) fn decryption_refusals(&self) -> Vec<Refusal> {
         let mut refusals = Vec::new();
         for ((problem, sealing), keys) in &self.plan.undecrypted {
-            let (cause, remedy) = match problem {
-                // No key can help, so the other objects do not wait for these.
-                Undecryptable::Kms if !self.plan.create.is_empty() => continue,
-                Undecryptable::Kms => (
-                    "whose keys never leave its plugin",
-                    "Only an API server can read them. Omit `--from` within minutes of the deletion, or restore the backup onto a spare cluster with that provider.",
-                ),
-                Undecryptable::NoProvider => (
-                    "which was not found",
-                    "Add `--encryption-config FILE`, or `--ssh USER@HOST` to use the API server's own file.",
-                ),
-                Undecryptable::WrongKey => (
-                    "and the key of that name does not decrypt them",
-                    "Add `--encryption-config FILE` with the keys from the time of the backup.",
-                ),
-            };
+            // No key can help, so the other objects do not wait for these.
+            if *problem == Undecryptable::Kms && !self.plan.create.is_empty() {
+                continue;
+            }
+            let (cause, remedy) =
+                decryption_advice(*problem, self.request.encryption_config.as_deref());
             refusals.push(Refusal::new(
                 RefusalId::CannotDecrypt,
                 format!("{} need {sealing}, {cause}", counts(keys)),
@@ -396,5 +419,21 @@ impl Undeletion {
                 Outcome::Undeleted,
             )
         }
+    }
+}
+
+#[test]
+fn a_configuration_that_was_given_is_not_asked_for() {
+    for problem in [Undecryptable::NoProvider, Undecryptable::WrongKey] {
+        let (cause, remedy) = decryption_advice(problem, Some(Path::new("keys.yaml")));
+        assert!(
+            cause.contains("keys.yaml") && !remedy.contains("Add"),
+            "{cause}. {remedy}"
+        );
+        assert!(
+            decryption_advice(problem, None)
+                .1
+                .contains("Add `--encryption-config")
+        );
     }
 }

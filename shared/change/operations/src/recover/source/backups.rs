@@ -59,7 +59,7 @@ impl Recovery {
     ) -> Result<DatabaseSummary, ShownError> {
         let progress = self.context.progress("opening the snapshot", None);
         let (from, to) = (path.to_owned(), unpacked.to_owned());
-        let is_archive = run_blocking(move || archive::unpack(&from, &to)).await?;
+        let is_archive = run_blocking(move || Ok(archive::unpack(&from, &to)?)).await?;
         drop(progress);
         check_database(if is_archive { unpacked } else { path }, &self.context).await
     }
@@ -150,7 +150,7 @@ impl Recovery {
         let current_copy = self.copy_directory.path.join("backup.db");
         let (mut lines, mut usable_count) = (Vec::new(), 0);
         let mut best: Option<(&Backup, i64)> = None;
-        let mut newest = None;
+        let (mut newest, mut newer_unread) = (None, None);
         for backup in backups.iter().take(MAX_CHECKS) {
             let _ = fs::remove_file(&current_copy);
             let checked = self.verify_and_read_revision(backup, &current_copy).await;
@@ -159,7 +159,12 @@ impl Recovery {
                 Err(error) => {
                     let cause = error.causes().first();
                     let why = cause.map_or(error.message(), String::as_str);
-                    format!("not usable: {why}")
+                    if error.id() == Some(archive::UnpackError::NOT_READ) {
+                        newer_unread = newer_unread.or(newest.is_none().then_some(backup));
+                        format!("not checked: {why}")
+                    } else {
+                        format!("not usable: {why}")
+                    }
                 }
             };
             let (location, age) = (backup.location(), base::human::human_age(backup.modified));
@@ -181,6 +186,12 @@ impl Recovery {
         if backups.len() > lines.len() {
             let rest = pluralize((backups.len() - lines.len()) as u64, "older file");
             lines.push(format!("not checked: {rest}"));
+        }
+        if let Some(unread) = newer_unread {
+            lines.push(format!(
+                "{} is newer than any sound one. Unpack it and name it with `--snapshot` before you accept an older backup.",
+                unread.location()
+            ));
         }
         CheckedBackups {
             lines,
