@@ -216,10 +216,24 @@ pub fn authentication() {
     }
     outage.kill(&[1, 2]);
     outage.corrupt(&[1, 2]);
-    outage.user.expect(&["recover", "--yes"], 3, "--user root");
+    let refusal = outage
+        .user
+        .expect(&["recover", "--yes"], 3, "--user root")
+        .text();
     outage.user.recover(&["--user=root:s3cret"]);
     assert_eq!(missing(&keys, etcdctl().arg("--user=root:s3cret")), 0);
     assert!(!etcdctl().args(["get", "x"]).try_it());
+
+    // With a user for the certificate that was found on the nodes, no password is needed.
+    let (_, rest) = refusal.split_once("the role root to \"").unwrap();
+    let (name, _) = rest.split_once('"').unwrap();
+    let as_root = || etcdctl().arg("--user=root:s3cret");
+    as_root().call(["user", "add", name, "--no-password"]);
+    as_root().call(["user", "grant-role", name, "root"]);
+    outage.kill(&[1, 2]);
+    outage.corrupt(&[1, 2]);
+    outage.user.recover(&[]);
+    assert_eq!(missing(&keys, as_root()), 0);
 }
 
 pub fn machine_lost_midway() {
