@@ -24,6 +24,14 @@ unmounted_disk() {
     mkdir -m 700 /var/lib/etcd
     echo "$disk /var/lib/etcd none bind,nofail 0 0" >/etc/fstab
 }
+# mount_disk_by_hand FSTAB_LINE
+mount_disk_by_hand() {
+    halt_member
+    unmounted_disk
+    mount /var/lib/etcd
+    echo "$1" >/etc/fstab
+    systemctl start etcd
+}
 remove_disk() {
     while mountpoint -q /var/lib/etcd; do umount /var/lib/etcd; done
     rm -r /etc/fstab /var/lib/etcd

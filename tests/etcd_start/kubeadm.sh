@@ -64,3 +64,25 @@ rename_image() {
     ctr images tag "$old" "$(echo "$old" | sed "s,/$1:,/$2:,")"
     ctr images remove "$old"
 }
+
+swap_unit=/etc/systemd/system/var-lib-swap.swap
+enable_swap_unit() {
+    edit $config '/^failSwapOn/d'
+    mkdir -p /etc/systemd/system/swap.target.wants
+    printf '[Swap]\nWhat=/var/lib/swap\n[Install]\nWantedBy=swap.target\n' >$swap_unit
+    ln -s $swap_unit /etc/systemd/system/swap.target.wants
+}
+remove_swap_unit() {
+    restore $config
+    rm -r $swap_unit /etc/systemd/system/swap.target.wants
+    ! mountpoint -q /proc/swaps || umount /proc/swaps
+}
+
+# A stand-in for systemd's boot. Swap belongs to the whole host, so the node only gets a /proc/swaps that lists some.
+start_swap_units() {
+    [ -e /etc/systemd/system/swap.target.wants/${swap_unit##*/} ] || return 0
+    printf 'Filename Type Size Used Priority\n/var/lib/swap file 1024 0 -2\n' >/run/swaps
+    mount --bind /run/swaps /proc/swaps
+    halt_member
+    start_member
+}

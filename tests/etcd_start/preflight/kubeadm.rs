@@ -59,6 +59,25 @@ const CHANGES: &[Change] = &[
         r#"edit $runtime '/^disabled_plugins/s/\[/["io.containerd.grpc.v1.cri", /'"#,
         "restore $runtime",
     ),
+    fault(
+        "cri-mirrors",
+        "runtime-config",
+        r#"registry='plugins."io.containerd.cri.v1.images".registry'
+        edit $runtime "\$a [$registry]\nconfig_path = '/etc/containerd/certs.d'\n[$registry.mirrors.localhost]\nendpoint = ['http://localhost:1']""#,
+        "restore $runtime",
+    ),
+    fault(
+        "swap-unit",
+        "kubelet-swap",
+        "enable_swap_unit",
+        "remove_swap_unit",
+    ),
+    harmless(
+        "swap-allowed-by-a-drop-in",
+        r"enable_swap_unit; d=/var/lib/kubelet/conf.d; mkdir $d; sed -i s,--,--config-dir=$d\ --, $flags
+        printf 'apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\nfailSwapOn: false\n' >$d/10-swap.conf",
+        "remove_swap_unit; sed -i 's,--config-dir=[^ ]* ,,' $flags; rm -r /var/lib/kubelet/conf.d",
+    ),
     NO_IMAGE,
     fault(
         "pause-image",
@@ -89,7 +108,7 @@ const CHANGES: &[Change] = &[
 
 const PLATFORM: Platform = Platform {
     start: |name| crate::kubeadm::site(name, 3),
-    on_boot: "",
+    on_boot: "start_swap_units",
     patience: Duration::from_secs(40),
 };
 
@@ -107,7 +126,27 @@ fn three_kubeadm_nodes_keep_a_member_whose_image_is_gone() {
         &site.operators[0].health("preflight n2").expect(4, &[]),
         "[kubelet-swap]",
     );
-    site.shell("restore $config; rm /etc/fstab");
+    site.shell("rm /etc/fstab");
+    let operator = &site.operators[0];
+    // zram-generator writes such a unit at each boot.
+    site.shell(
+        "d=/run/systemd/generator/swap.target.wants; mkdir -p $d; echo '[Swap]' >$d/dev-zram0.swap",
+    );
+    lab::assert_contains(
+        &operator.health("preflight n2").expect(4, &[]),
+        "dev-zram0.swap",
+    );
+    site.shell("mkdir -p /etc/systemd/system; ln -s /dev/null /etc/systemd/system/swap.target");
+    operator.health("preflight n2").assert_exit(0, &[]);
+    site.shell("restore $config");
+
+    // Only a start shows that CRI rejects this value.
+    site.shell(r#"edit $runtime '/^snapshotter/a image_pull_progress_timeout = "soon"'"#);
+    lab::assert_contains(
+        &operator.health("preflight n2").expect(1, &[]),
+        "has changed since",
+    );
+    site.shell("restore $runtime");
     assert_not_stopped(
         &site,
         NO_IMAGE.plant,

@@ -112,8 +112,33 @@ const CHANGES: &[Change] = &[
     fault(
         "mounted-by-hand",
         "data-not-persistent",
-        "halt_member; unmounted_disk; mount /var/lib/etcd; : >/etc/fstab; systemctl start etcd",
+        "mount_disk_by_hand ''",
         "halt_member; remove_disk",
+    ),
+    // systemd cannot mount anything on these nodes, so a bind mount stands in for the disk that was mounted by hand.
+    fault(
+        "skipped-stale-uuid",
+        "data-not-persistent",
+        "mount_disk_by_hand 'UUID=0b5c1f6e-0000-4000-8000-000000000001 /var/lib/etcd ext4 defaults,nofail 0 2'",
+        "halt_member; remove_disk",
+    ),
+    fault(
+        "skipped-noauto",
+        "data-not-persistent",
+        r#"mount_disk_by_hand "$disk /var/lib/etcd none bind,noauto,x-systemd.mount-timeout=5""#,
+        "halt_member; remove_disk",
+    ),
+    fault(
+        "skipped-mount-unit",
+        "data-not-persistent",
+        r"printf '[Mount]\nWhat=%s\nWhere=/var/lib/etcd\nOptions=bind\n[Install]\nWantedBy=multi-user.target\n' $disk >/etc/systemd/system/var-lib-etcd.mount
+        mount_disk_by_hand ''; systemctl daemon-reload",
+        "halt_member; rm /etc/systemd/system/var-lib-etcd.mount; remove_disk",
+    ),
+    harmless(
+        "upheld-by-a-target",
+        r"d=/etc/systemd/system/multi-user.target.d; mkdir $d; printf '[Unit]\nUpholds=etcd.service\n' >$d/etcd.conf; systemctl disable etcd",
+        "rm -r /etc/systemd/system/multi-user.target.d; systemctl enable etcd",
     ),
     fault(
         "data-in-memory",
@@ -250,6 +275,21 @@ fn a_fault_is_predicted_and_no_operation_runs_into_it() {
         forecast.json()["nodes"][0]["members"][0]["outcome"],
         "would-start"
     );
+}
+
+#[test]
+fn a_check_that_cannot_run_is_unknown() {
+    let site = crate::systemd::site("ahead-unknown", 3);
+    let operator = &site.operators[0];
+    operator.health("preflight n2").assert_exit(0, &[]);
+    site.shell(
+        "printf '#!/bin/sh\\necho denied >&2; exit 1' >/var/lib/failing; chmod +x /var/lib/failing",
+    );
+    for program in ["dmesg", "realpath"] {
+        site.shell(&format!("mount --bind /var/lib/failing /usr/bin/{program}"));
+        assert_contains(&operator.health("preflight n2").expect(1, &[]), "denied");
+        site.shell(&format!("umount /usr/bin/{program}"));
+    }
 }
 
 #[test]

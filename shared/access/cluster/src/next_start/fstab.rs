@@ -2,14 +2,16 @@
 
 //! Reads the tables of file systems: those that a boot mounts, and those that are mounted.
 
+use std::io::ErrorKind;
 use std::path::Path;
 
 use machine::Machine;
 use model::Place;
 
+use crate::access::source::machine::start::evidence::{ScriptError, script_lines};
 use crate::access::source::machine::start::mounts::unescape;
 
-/// A line of /etc/fstab that a boot applies.
+/// A line of /etc/fstab.
 pub(super) struct Entry {
     pub source: String,
     pub point: String,
@@ -27,6 +29,14 @@ pub(super) fn active_mount<'a>(path: &str, active: &'a str) -> Option<(String, &
     mounts
         .filter(|(point, _)| Path::new(path).starts_with(point))
         .max_by_key(|(point, _)| point.len())
+}
+
+pub(super) async fn read_fstab(machine: &dyn Machine) -> Result<Vec<Entry>, ScriptError> {
+    match machine.read_text("/etc/fstab").await {
+        Ok(text) => Ok(fstab(&text)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        Err(error) => Err(ScriptError::unreadable("/etc/fstab", &error)),
+    }
 }
 
 pub(super) fn fstab(text: &str) -> Vec<Entry> {
@@ -50,11 +60,7 @@ pub(super) fn fstab(text: &str) -> Vec<Entry> {
             place,
         })
     };
-    (1..)
-        .zip(text.lines())
-        .filter_map(entry)
-        .filter(|it| !it.has_option("noauto"))
-        .collect()
+    (1..).zip(text.lines()).filter_map(entry).collect()
 }
 
 impl Entry {
@@ -62,33 +68,57 @@ impl Entry {
         self.options.split(',').any(|it| it == name)
     }
 
+    /// Whether a boot applies it, even if no other unit asks for it (systemd.mount(5)).
+    pub fn is_automatic(&self) -> bool {
+        let triggers = [
+            "x-systemd.automount",
+            "x-systemd.wanted-by=",
+            "x-systemd.required-by=",
+        ];
+        !self.has_option("noauto") || triggers.iter().any(|name| self.options.contains(name))
+    }
+
     /// Whether the boot fails without it (systemd.mount(5)).
     pub fn is_required(&self) -> bool {
         self.kind != "swap"
-            && !["nofail", "_netdev", "x-systemd.automount"]
+            && !["nofail", "noauto", "_netdev", "x-systemd.automount"]
                 .iter()
                 .any(|it| self.has_option(it))
     }
 }
 
-pub(super) async fn is_absent(machine: &dyn Machine, entry: &Entry) -> bool {
-    let source = entry.source.as_str();
-    if ["UUID=", "LABEL=", "PARTUUID=", "PARTLABEL="]
-        .iter()
-        .any(|tag| source.starts_with(tag))
-    {
-        return machine
-            .run(&["findfs", source])
-            .await
-            .is_ok_and(|output| output.code == Some(1));
+/// What the source of a mount or of swap names.
+#[derive(PartialEq, Eq)]
+pub(super) enum Source {
+    Device(String),
+    AbsentDevice,
+    /// A file, or the directory of a bind mount.
+    Path,
+    /// A server, or a file system without a device.
+    Other,
+}
+
+pub(super) async fn find_source(
+    machine: &dyn Machine,
+    source: &str,
+) -> Result<Source, ScriptError> {
+    let tags = ["UUID=", "LABEL=", "PARTUUID=", "PARTLABEL="];
+    if tags.iter().any(|tag| source.starts_with(tag)) {
+        let mut devices = script_lines(machine, r#"findfs "$1" || [ $? = 1 ]"#, &[source]).await?;
+        return Ok(devices.pop().map_or(Source::AbsentDevice, Source::Device));
     }
-    // systemd creates the source of a bind mount, and the kernel's name for the root device has no file.
-    let is_file = (source.starts_with("/dev/") && source != "/dev/root") || entry.kind == "swap";
-    is_file
-        && machine
-            .metadata(source)
-            .await
-            .is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound)
+    // The kernel's name for the root device has no file.
+    if !source.starts_with('/') || source.starts_with("//") || source == "/dev/root" {
+        return Ok(Source::Other);
+    }
+    if !source.starts_with("/dev/") {
+        return Ok(Source::Path);
+    }
+    match machine.metadata(source).await {
+        Ok(_) => Ok(Source::Device(source.to_owned())),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Source::AbsentDevice),
+        Err(error) => Err(ScriptError::unreadable(source, &error)),
+    }
 }
 
 #[cfg(test)]

@@ -11,9 +11,8 @@ use machine::systemd::Unit;
 use model::{Break, Setting, StartFault};
 use serde_json::Value;
 
-use super::boot::enablement;
 use super::examination::Examination;
-use super::fstab::{fstab, is_absent};
+use crate::access::source::machine::start::evidence::{ScriptError, script_lines};
 use crate::access::source::machine::start::kubelet::{find_process, locate, wrong_pod_path};
 use crate::access::source::machine::start::recognize;
 
@@ -26,6 +25,7 @@ const CONFINEMENT: [&str; 2] = [
     "--cert-dir=/proc/self/cwd/pki",
     "--root-dir=/proc/self/cwd/root",
 ];
+const DROP_INS: &str = r#"cd / && find "$1/" -name '*.conf' ! -type d"#;
 
 impl Examination<'_> {
     pub async fn check_kubelet(&mut self, machine: &dyn Machine) {
@@ -98,48 +98,37 @@ impl Examination<'_> {
             Err(error) => self.skip(Part::Kubelet, format!("it could not be tried: {error}")),
         }
         self.report(unusable_certificate(machine, arguments, self.observation.taken_at).await);
-        let config = read_yaml(machine, flag(arguments, "--config")).await;
-        let tolerates_swap = flag(arguments, "--fail-swap-on")
-            .map_or(config["failSwapOn"] == false, |it| it == "false");
-        if !tolerates_swap
-            && !unit
-                .as_ref()
-                .is_some_and(|it: &Unit| it.prestart_mentions("swapoff"))
-        {
-            self.check_swap(machine).await;
+        if unit.is_some_and(|unit: Unit| unit.prestart_mentions("swapoff")) {
+            return;
+        }
+        match fails_on_swap(machine, arguments).await {
+            Ok(true) => self.check_swap(machine).await,
+            Ok(false) => {}
+            Err(error) => self.skip(Part::Kubelet, error.to_string()),
         }
     }
+}
 
-    async fn check_swap(&mut self, machine: &dyn Machine) {
-        let found = |message| Break::new(StartFault::KubeletSwap, "node", message);
-        let is_masked = enablement(machine, "swap.target")
-            .await
-            .is_some_and(|it| it == "masked");
-        for entry in fstab(&machine.read_text("/etc/fstab").await.unwrap_or_default()) {
-            if self.includes_boot()
-                && entry.kind == "swap"
-                && !is_masked
-                && !is_absent(machine, &entry).await
-            {
-                let setting = Setting::new("the swap device", &entry.source, Some(entry.place));
-                return self.report([found("a boot turns swap on".to_owned()).at(setting)]);
-            }
+/// The flag overrides the drop-ins of `--config-dir`, and those override the file.
+async fn fails_on_swap(machine: &dyn Machine, arguments: &[String]) -> Result<bool, ScriptError> {
+    if let Some(value) = flag(arguments, "--fail-swap-on") {
+        return Ok(value != "false");
+    }
+    let mut drop_ins = match flag(arguments, "--config-dir") {
+        Some(directory) if !directory.is_empty() => {
+            script_lines(machine, DROP_INS, &[directory]).await?
         }
-        let active = machine.read_text("/proc/swaps").await.unwrap_or_default();
-        if let Some(device) = active
-            .lines()
-            .nth(1)
-            .and_then(|line| line.split_whitespace().next())
-        {
-            // Whatever has turned it on may not do so at a boot.
-            let found = found(format!("{device:?} is in use as swap"));
-            self.report([if self.includes_boot() {
-                found.indirectly()
-            } else {
-                found
-            }]);
+        _ => Vec::new(),
+    };
+    // The kubelet walks each directory in lexical order.
+    drop_ins.sort_by(|a, b| a.split('/').cmp(b.split('/')));
+    let last_first = drop_ins.iter().rev().map(String::as_str);
+    for path in last_first.chain(flag(arguments, "--config")) {
+        if let Some(value) = read_yaml(machine, path).await.get("failSwapOn") {
+            return Ok(*value != false);
         }
     }
+    Ok(true)
 }
 
 /// The last value of a flag.
@@ -151,11 +140,8 @@ pub(super) fn flag<'a>(arguments: &'a [String], name: &str) -> Option<&'a str> {
     arguments.iter().enumerate().rev().find_map(value)
 }
 
-async fn read_yaml(machine: &dyn Machine, path: Option<&str>) -> Value {
-    let text = machine
-        .read_text(path.unwrap_or("/dev/null"))
-        .await
-        .unwrap_or_default();
+async fn read_yaml(machine: &dyn Machine, path: &str) -> Value {
+    let text = machine.read_text(path).await.unwrap_or_default();
     base::yaml::parse_with_duplicates(&text).unwrap_or_default()
 }
 
@@ -172,7 +158,7 @@ async fn unusable_certificate(
     if machine.exists(bootstrap).await {
         return None;
     }
-    let user = read_yaml(machine, Some(path)).await["users"][0]["user"].clone();
+    let user = read_yaml(machine, path).await["users"][0]["user"].clone();
     let (origin, text) = match (
         user["client-certificate"].as_str(),
         user["client-certificate-data"].as_str(),
@@ -214,4 +200,37 @@ async fn unusable_certificate(
             None,
         )),
     )
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    #[tokio::test]
+    async fn the_last_drop_in_decides_about_swap() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path().display();
+        std::fs::create_dir_all(format!("{root}/d/20")).unwrap();
+        let machine = machine::LocalMachine::with_root("/".as_ref());
+        let arguments = [
+            format!("--config={root}/config.yaml"),
+            format!("--config-dir={root}/d"),
+        ];
+        for (file, text, fails) in [
+            ("config.yaml", "kind: KubeletConfiguration", true),
+            ("d/10.conf", "failSwapOn: false", false),
+            ("d/90.conf.bak", "failSwapOn: true", false),
+            ("d/90.conf", "maxPods: 10", false),
+            ("d/20/a.conf", "failSwapOn: true", true),
+            ("d/20-b.conf", "failSwapOn: false", false),
+        ] {
+            std::fs::write(format!("{root}/{file}"), text).unwrap();
+            assert_eq!(
+                super::fails_on_swap(&machine, &arguments).await,
+                Ok(fails),
+                "{file}"
+            );
+        }
+        let missing = [format!("--config-dir={root}/missing")];
+        assert!(super::fails_on_swap(&machine, &missing).await.is_err());
+    }
 }

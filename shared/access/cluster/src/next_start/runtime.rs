@@ -6,6 +6,7 @@ use diagnosis::preflight::Part;
 use machine::{Machine, cri};
 use model::{Break, Setting, StartFault};
 
+use super::containerd::{Dump, changed_file};
 use super::examination::Examination;
 use super::kubelet::flag;
 use crate::access::source::machine::start::evidence::Files;
@@ -16,66 +17,71 @@ impl Examination<'_> {
         if !self.includes_boot() {
             return;
         }
-        let Some((program, words)) = running_program(machine, "containerd").await else {
+        let Some((pid, program, words)) = running_program(machine, "containerd").await else {
             return self.skip(Part::Runtime, "only a running containerd can be checked");
         };
         self.check_unit(machine, "containerd.service").await;
-        let path = flag(&words, "--config").unwrap_or("/etc/containerd/config.toml");
-        let Some(config) = self
-            .validate(
-                machine,
-                &[&program, "--config", path, "config", "dump"],
-                path,
-            )
-            .await
-        else {
+        let path = flag(&words, "--config")
+            .or(flag(&words, "-c"))
+            .unwrap_or("/etc/containerd/config.toml");
+        let command = |verb| [program.as_str(), "--config", path, "config", verb];
+        let Some(text) = self.validate(machine, &command("dump"), path).await else {
             return;
         };
+        let mut dump = Dump::parse(&text);
+        // containerd 2.0.0 to 2.0.5 dump defaults for what an older file has in other tables, although a start
+        // migrates it. `config migrate` only prints its result, and later releases do the same for both commands.
+        if dump.get("version") == "3" {
+            let Some(text) = self.validate(machine, &command("migrate"), path).await else {
+                return;
+            };
+            dump = Dump::parse(&text);
+        }
         let files = Files::read(machine, &[path]).await;
-        if let Some(line) = config
-            .lines()
-            .find(|line| line.starts_with("disabled_plugins") && line.contains("cri"))
-        {
+        let fault = |key: &str, message: String| {
             let place = files
-                .find(|line| line.starts_with("disabled_plugins"))
+                .find(|line| line.starts_with(key))
                 .map(|(place, _)| place);
-            let found = Break::new(
-                StartFault::RuntimeConfig,
-                "containerd",
-                format!("`{line}` turns off the interface that the kubelet uses"),
-            );
-            return self.report([found.at(Setting::new("the file", path, place))]);
-        }
-        if let Some(root) = config.lines().find_map(|line| line.strip_prefix("root = ")) {
-            self.check_image_store(machine, root.trim_matches(['"', '\'']))
-                .await;
-        }
-        let value = |line: &str| {
-            let (_, value) = line
-                .split_once('=')
-                .filter(|(key, _)| matches!(key.trim(), "sandbox_image" | "sandbox"))?;
-            Some(value.trim().trim_matches(['"', '\'']).to_owned())
+            Break::new(StartFault::RuntimeConfig, "containerd", message)
+                .at(Setting::new("the file", path, place))
         };
-        match config.lines().find_map(value) {
-            Some(image) => {
-                self.check_image(
-                    machine,
-                    StartFault::PauseImage,
-                    files.setting("the sandbox image", "", &image),
-                    None,
-                )
-                .await
-            }
-            None => self.skip(
+        let disabled = dump.get("disabled_plugins");
+        if disabled.contains("cri") {
+            let message = format!(
+                "`disabled_plugins = {disabled}` turns off the interface that the kubelet uses"
+            );
+            return self.report([fault("disabled_plugins", message)]);
+        }
+        let changed = changed_file(machine, pid, path, &dump).await;
+        if let Some(invalid) = dump.invalid_setting()
+            // A containerd that serves CRI with these very files has other rules than those that we know.
+            && (changed != Ok(None) || cri::is_running(machine, cri::SOCKETS[0], &[]).await.is_none())
+        {
+            return self.report([fault(invalid.key, invalid.message)]);
+        }
+        match changed {
+            Ok(None) => {}
+            Ok(Some(file)) => self.skip(
+                Part::Runtime,
+                format!("{file:?} has changed since containerd started, and only a start validates it; restart containerd, and check again"),
+            ),
+            Err(error) => self.skip(Part::Runtime, error.to_string()),
+        }
+        self.check_image_store(machine, dump.get("root")).await;
+        let Some(image) = dump.sandbox_image() else {
+            return self.skip(
                 Part::Runtime,
                 "`containerd config dump` names no sandbox image",
-            ),
-        }
+            );
+        };
+        let setting = files.setting("the sandbox image", "", image);
+        self.check_image(machine, StartFault::PauseImage, setting, None)
+            .await;
     }
 
     /// Checks the engine of a Docker container.
     pub async fn check_engine(&mut self, machine: &dyn Machine) {
-        let Some((program, words)) = running_program(machine, "dockerd").await else {
+        let Some((_, program, words)) = running_program(machine, "dockerd").await else {
             return self.skip(Part::Runtime, "only a running dockerd can be checked");
         };
         self.check_unit(machine, "docker.service").await;
@@ -156,8 +162,8 @@ impl Examination<'_> {
     }
 }
 
-/// The file of a running program, as a boot would find it, and its command line.
-async fn running_program(machine: &dyn Machine, name: &str) -> Option<(String, Vec<String>)> {
+/// The id of a running program, its file as a boot would find it, and its command line.
+async fn running_program(machine: &dyn Machine, name: &str) -> Option<(u32, String, Vec<String>)> {
     let pid = *machine.process_ids(&[name]).await.ok()?.first()?;
     let link = machine
         .run(&["readlink", &format!("/proc/{pid}/exe")])
@@ -175,8 +181,11 @@ async fn running_program(machine: &dyn Machine, name: &str) -> Option<(String, V
         .ok()?
         .code
         == Some(0);
-    (is_on_node && path.ends_with(&format!("/{name}")))
-        .then_some((path, machine.process_strings(pid, "cmdline").await))
+    (is_on_node && path.ends_with(&format!("/{name}"))).then_some((
+        pid,
+        path,
+        machine.process_strings(pid, "cmdline").await,
+    ))
 }
 
 /// What dockerd before version 23, which cannot validate its file, would reject.

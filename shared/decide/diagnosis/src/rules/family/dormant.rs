@@ -55,7 +55,7 @@ fn wording(fault: StartFault) -> (Option<&'static str>, Option<&'static str>) {
         ),
         StartFault::KubeletSwap => (
             "the kubelet would exit because swap is on",
-            "Turn swap off, and remove it from /etc/fstab.",
+            "Turn swap off, remove it from /etc/fstab, and mask swap.target and any unit that turns it on.",
         ),
         StartFault::KubeletCertificate => {
             return (

@@ -117,8 +117,8 @@ const KUBELET_SWAP: Rule = Rule {
     id: "kubelet-swap",
     title: "the kubelet exits because swap is on",
     condition: "the kubelet's log ends with that error",
-    meaning: "A reboot turns on the swap that /etc/fstab lists.",
-    remedy: "Turn swap off with swapoff and remove it from /etc/fstab, and then restart the kubelet.",
+    meaning: "A reboot turns on the swap of /etc/fstab, swap units, zram and GPT swap partitions.",
+    remedy: "Turn swap off with swapoff, remove it from /etc/fstab and mask swap.target, and then restart the kubelet.",
     ..FAILED
 };
 
@@ -245,7 +245,7 @@ const BOOT_MOUNT: Rule = Rule {
     condition: "/etc/fstab has such an entry without nofail (only in `preflight`)",
     authority: "systemd.mount(5)",
     meaning: "systemd stops the boot in emergency mode, before it starts the network.",
-    remedy: "Correct or remove that entry, or give it the option nofail.",
+    remedy: "Correct or remove that entry. Add nofail only if the disk holds no data of etcd, which would start without it.",
     ..NOT_ENABLED
 };
 const BOOT_DIFFERS: Rule = Rule {
@@ -270,7 +270,7 @@ const DISK_FAILING: Rule = Rule {
 const RUNTIME_CONFIG: Rule = Rule {
     id: "runtime-config",
     title: "the container runtime cannot use its configuration",
-    condition: "containerd or dockerd rejects the file, or it turns CRI off (only in `preflight`)",
+    condition: "containerd or dockerd rejects the file, or it turns CRI off or has settings that CRI rejects (only in `preflight`)",
     authority: "the runtime",
     meaning: "The runtime reads the file only when it starts.",
     remedy: "Correct the runtime's configuration.",
@@ -324,10 +324,10 @@ const DATA_UNWRITABLE: Rule = Rule {
 const NOT_PERSISTENT: Rule = Rule {
     id: "data-not-persistent",
     title: "the member would come back without its data",
-    condition: "the data is in memory, on a disk that was mounted by hand, or on no lasting volume (only in `preflight`)",
+    condition: "the data is in memory, on a disk that a boot would not mount, or on no lasting volume (only in `preflight`)",
     authority: "the node or Kubernetes",
     meaning: "A member that starts without its data crashes, or forms an empty cluster.",
-    remedy: "Save a snapshot, and make that storage permanent. A disk that was mounted by hand needs an entry in /etc/fstab.",
+    remedy: "Save a snapshot, and make that storage permanent. A disk needs an enabled mount unit or an entry in /etc/fstab, with its present UUID and without noauto.",
     ..NOT_ENABLED
 };
 const DIRECTORY_CHANGED: Rule = Rule {

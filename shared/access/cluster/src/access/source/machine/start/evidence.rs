@@ -34,7 +34,7 @@ pub fn recognize(source: &str, line: &str, otherwise: StartFault) -> (Break, Opt
     (Break::new(fault, source, message), value)
 }
 
-/// Why a script has no result. What it looks for may or may not be there.
+/// Why a check on a node has no result. What it looks for may or may not be there.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ScriptError {
     #[error("`{0}` is not installed on the node")]
@@ -43,6 +43,17 @@ pub enum ScriptError {
     Failed(String),
     #[error("the node did not finish the check in time")]
     TimedOut,
+    #[error("{path:?} cannot be read: {cause}")]
+    Unreadable { path: String, cause: String },
+}
+
+impl ScriptError {
+    pub(crate) fn unreadable(path: &str, cause: &impl ToString) -> Self {
+        Self::Unreadable {
+            path: path.to_owned(),
+            cause: cause.to_string(),
+        }
+    }
 }
 
 /// Runs a shell script, which must exit with 0 if it finds nothing. The status of a pipeline is that of its last
