@@ -32,10 +32,10 @@ const CORRUPTION_CHECKS: Rule = Rule {
 const RESTART_POLICY: Rule = Rule {
     id: "restart-policy",
     title: "etcd does not restart automatically",
-    severity: Severity::Info,
+    severity: Severity::Warning,
     rank: rank::INDEPENDENT,
-    condition: "the restart policy of a running member's container is neither always nor \
-                unless-stopped",
+    condition: "the restart policy of a running member's container is no (info if it is on-failure, or \
+                if a systemd unit starts the container)",
     authority: "Docker; RKE1 uses always",
     meaning: "After a reboot this member stays down, unless a service starts it.",
     need: Need::Attention,
@@ -76,8 +76,15 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             let policy = if policy.is_empty() { "no" } else { policy };
             let cause = format!("its container has the restart policy {policy:?}");
             let evidence = format!("restart policy {policy}");
+            let has_unit = member.host().is_some_and(|host| host.unit.is_some());
+            let severity = if policy == "no" && !has_unit {
+                Severity::Warning
+            } else {
+                Severity::Info
+            };
             let finding = RESTART_POLICY
                 .finding(member.subject(), cause)
+                .with_severity(severity)
                 .with_evidence(process::evidence_source(etcd_process), evidence)
                 .with_script([], [view.commands().restart_always_command(etcd_process)]);
             findings.push(finding);

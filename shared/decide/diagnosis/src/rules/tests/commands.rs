@@ -258,6 +258,8 @@ fn a_kubelet_s_container_gets_no_restart_policy_of_its_own() {
     let process = nodes::process(&mut observation, 2);
     process.restart_policy = Some("no".to_owned());
     assert_eq!(top_finding_id(observation.clone()), "restart-policy");
+    let verdict = crate::rules::assess(observation.clone()).verdict;
+    assert_eq!(verdict, crate::report::Verdict::Warning);
     nodes::process(&mut observation, 2).name = "k8s_etcd_etcd-n2_x_0".to_owned();
     assert_eq!(findings(observation), []);
 }
