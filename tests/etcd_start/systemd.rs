@@ -146,3 +146,41 @@ fn a_working_directory_that_systemd_creates_may_be_missing() {
         .assert_exit(0, &[]);
     site.shell("test -d /run/etcd-work");
 }
+
+#[test]
+fn a_stopped_member_is_compared_before_it_starts() {
+    let site = site("start-compared", 3);
+    let operator = &site.operators[0];
+    site.etcdctl(&["put", "a", "b"]);
+    site.shell("halt_member");
+    let report = operator.report().unwrap();
+    let member = lab::items(&report["members"]).find(|member| member["label"] == "n2");
+    let start = member.unwrap()["start"].to_string();
+    lab::assert_contains(&start, "data-not-compared");
+    operator.replace("repair --yes").good();
+    lab::assert_contains(&site.etcdctl(&["get", "a"]), "b");
+}
+
+#[test]
+fn a_new_history_beside_a_renamed_directory_is_reported() {
+    let site = site("start-renamed", 1);
+    let operator = &site.operators[0];
+    for key in 0..20 {
+        site.etcdctl(&["put", &key.to_string(), "old"]);
+    }
+    site.shell("halt_member; mv $data $data.bak; systemctl start etcd");
+    let report = operator.health("-o wide").stdout;
+    lab::assert_contains(&report, "data-elsewhere");
+    lab::assert_contains(&report, "/var/lib/etcd/member.bak");
+
+    site.shell("mkdir /var/lib/old /var/lib/log; mv $data.bak/wal/* /var/lib/log; rmdir $data.bak/wal; mv $data.bak /var/lib/old/member");
+    let report = operator.health("-o wide").stdout;
+    lab::assert_contains(&report, "data-elsewhere");
+    lab::assert_contains(&report, "/var/lib/log");
+
+    site.shell("rm -r /var/lib/log");
+    lab::assert_contains(&operator.health("-o wide").stdout, "/var/lib/old/member");
+
+    site.shell("mv /var/lib/old/member /var/lib/old/member.outdated");
+    lab::assert_lacks(&operator.health("-o wide").stdout, "/var/lib/old");
+}

@@ -163,6 +163,27 @@ pub struct OtherData {
     pub modified: Timestamp,
     /// The change that makes the member use this directory, if one is enough.
     pub correction: Option<Setting>,
+    /// The name that `member` has in `path`, if it was renamed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renamed_to: Option<String>,
+    /// The directory of its write-ahead log, if that is separate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wal_dir: Option<String>,
+}
+
+impl OtherData {
+    /// Whether etcd could use `path` as its data directory, without a rename or a second setting.
+    pub fn is_data_directory(&self) -> bool {
+        self.renamed_to.is_none() && self.wal_dir.is_none()
+    }
+
+    /// The directory that a message names.
+    pub fn location(&self) -> String {
+        match &self.renamed_to {
+            Some(name) => format!("{}/{name}", self.path),
+            None => self.path.clone(),
+        }
+    }
 }
 
 impl StartFault {

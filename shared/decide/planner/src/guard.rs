@@ -71,7 +71,7 @@ impl Guard {
         }
         if let Some(repair) = member.settings_repair.clone() {
             self.objection = Some(repair);
-        } else if let Some(doubt) = member.safety.doubt() {
+        } else if let Some(doubt) = member.safety.doubt_before_repair(member.activity) {
             self.add_doubt(member, doubt);
         } else if let Some(hazard) = member.safety.hazard()
             // These members exit at once, or cannot start at all.
@@ -120,7 +120,7 @@ impl Guard {
                 }
                 _ => self.add_doubt(member, member.safety.doubt().unwrap_or(&Doubt::History)),
             }
-        } else if let Some(doubt) = member.safety.doubt()
+        } else if let Some(doubt) = member.safety.doubt_before_repair(activity)
             && !matches!(activity, Activity::Stopped | Activity::Paused)
         {
             self.add_doubt(member, doubt);

@@ -45,6 +45,8 @@ pub enum Hazard {
 pub enum Doubt {
     FilesUnread,
     LogNotCompared,
+    /// Its log fits the leader's, but so does that of an older copy or of a restored member that has run since.
+    DataNotCompared,
     /// Its own files look right, but only a comparison of all members' files can confirm that.
     NoQuorum,
     /// Its files may show a restore or a forced start, and no running member can confirm or refute that.
@@ -69,6 +71,14 @@ impl StartSafety {
             Self::Unknown { doubt } => Some(doubt),
             _ => None,
         }
+    }
+
+    /// The doubt that a repair has to settle first. A supervisor that keeps starting a member does not wait for a
+    /// comparison of its data.
+    pub fn doubt_before_repair(&self, activity: crate::Activity) -> Option<&Doubt> {
+        let is_stopped = activity == crate::Activity::Stopped;
+        self.doubt()
+            .filter(|doubt| is_stopped || **doubt != Doubt::DataNotCompared)
     }
 
     /// Whether the member's data endangers the others as soon as it reaches them, with or without a start.
@@ -111,6 +121,7 @@ impl std::fmt::Display for Doubt {
         f.write_str(match self {
             Self::FilesUnread => "the files were not checked",
             Self::LogNotCompared => "the log could not be compared with the leader's",
+            Self::DataNotCompared => "its data was not compared with the cluster's",
             Self::NoQuorum => "no quorum confirms the data",
             Self::History => "the files may show a restore or a forced start",
             Self::Settings(why) => why,

@@ -7,7 +7,7 @@ use diagnosis::view::{ClusterView, FileComparison, Target};
 use engine::{Context, Failure, refuse};
 use member_manager::view::NodeView;
 use model::{Observation, WalIdentity};
-use planner::{Refusal, RefusalId};
+use planner::{Doubt, Refusal, RefusalId};
 
 use super::files::add_node_facts;
 use crate::abandon::lock_file_refusal;
@@ -76,6 +76,9 @@ pub(crate) async fn check_start(
     }
     if let Some(comparison) = comparison {
         view.comparison.clone_from(&comparison.files);
+    }
+    if shares_history && view.start_safety(&member).doubt() == Some(&Doubt::DataNotCompared) {
+        view.comparison = FileComparison::FitsQuorum(member.target());
     }
     let in_data = judgement
         .and_then(|it| it.start_hazard)

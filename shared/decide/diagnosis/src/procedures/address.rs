@@ -171,7 +171,10 @@ impl<'a> ClusterView<'a> {
     }
 
     pub(crate) fn stays_stopped_after_move(&self, member: &MemberView<'_>) -> bool {
-        self.awaits_comparison(member) || !self.start_safety(member).is_safe()
+        let safety = self.start_safety(member);
+        self.awaits_comparison(member)
+            || safety.hazard().is_some()
+            || safety.doubt_before_repair(self.activity(member)).is_some()
     }
 
     /// Returns the commands that update the certificates, the member list and the settings.

@@ -92,8 +92,15 @@ impl ClusterView<'_> {
                 && !member.health.is_healthy()
                 && (member.listed().is_none() || other.identity.member != member.id())
         };
+        // Renaming `member` is the usual way to wipe a member that is down. The operations that bring it back to its
+        // peers compare that directory themselves.
+        let is_left_to_operations = |other: &OtherData| {
+            !other.is_data_directory() && status.is_none() && self.members.len() > 1
+        };
         let longer = chain.other_data.iter().filter(|other| {
-            (other.commit_index > own_index || is_larger(other)) && !is_outdated(other)
+            (other.commit_index > own_index || is_larger(other))
+                && !is_outdated(other)
+                && !is_left_to_operations(other)
         });
         longer.max_by_key(|other| other.commit_index)
     }

@@ -3,7 +3,7 @@
 //! Classifies each member as safe to start, unsafe or unknown. The planner and the operations all ask here.
 
 use etcd_logs::MemberState;
-use model::{LogContent, ProcessState, StorageFacts};
+use model::{LogContent, NodeCheck, ProcessState, StorageFacts};
 use planner::{Doubt, Hazard, StartSafety};
 
 use super::{ClusterView, MemberView, Target, bootstrap_ids, labels};
@@ -16,6 +16,8 @@ pub enum FileComparison {
     Differ,
     /// These members share one history, and are enough for a quorum.
     Intact(Vec<Target>),
+    /// This member's data was compared with that of a running quorum, as `restart` does, and shares its history.
+    FitsQuorum(Target),
 }
 
 type Found = Option<(Hazard, String)>;
@@ -26,7 +28,7 @@ impl ClusterView<'_> {
         let misplaced = unmounted.or_else(|| {
             Some(format!(
                 "{:?} holds its earlier data",
-                self.data_elsewhere(member)?.path
+                self.data_elsewhere(member)?.location()
             ))
         });
         if let Some(evidence) = misplaced.filter(|_| self.is_failing(member)) {
@@ -270,10 +272,21 @@ impl ClusterView<'_> {
             return Some(Doubt::FilesUnread);
         }
         if self.may_start_members() {
-            return raft
-                .is_in_leader_log
-                .is_none()
-                .then_some(Doubt::LogNotCompared);
+            if raft.is_in_leader_log.is_none() {
+                return Some(Doubt::LogNotCompared);
+            }
+            let is_compared = matches!(&self.comparison, FileComparison::FitsQuorum(target)
+                if target.has_any_peer_url(&member.target().peer_urls));
+            return (member.is_down() && !is_compared).then_some(Doubt::DataNotCompared);
+        }
+        // No peer would show that the real data of a single member is on another disk or in another directory.
+        let mut failures = process.setup.start_chain.unchecked.iter();
+        if self.members.len() == 1
+            && member.is_down()
+            && failures
+                .any(|failure| matches!(failure.check, NodeCheck::Mounts | NodeCheck::OtherData))
+        {
+            return Some(Doubt::FilesUnread);
         }
 
         let mut identities = self.members.iter().filter_map(|it| it.storage()?.identity);

@@ -234,7 +234,7 @@ fn offer_stop(
 }
 
 fn elsewhere(view: &ClusterView<'_>, member: &MemberView<'_>, other: &OtherData) -> Finding {
-    let OtherData { path, identity, .. } = other;
+    let (path, identity) = (&other.location(), &other.identity);
     let own = match member.start_chain().map(|chain| &chain.data_home) {
         Some(DataHome::Node(own)) => format!("{own:?}"),
         _ => "a directory that is not on a volume".to_owned(),
@@ -285,9 +285,18 @@ fn elsewhere(view: &ClusterView<'_>, member: &MemberView<'_>, other: &OtherData)
                 setting.wanted.as_deref().unwrap_or(path)
             )
         }
-        None => format!("make its definition use {path:?}"),
+        None => way_back(other),
     };
-    let mut retire = format!("If that data is outdated, rename `member` in {path:?}.");
+    let member_directory = format!(
+        "{}/{}",
+        other.path,
+        other.renamed_to.as_deref().unwrap_or("member")
+    );
+    let retired = format!("{member_directory}.outdated");
+    let mut retire = match other.renamed_to {
+        Some(_) => format!("If that data is outdated, rename it to {retired:?}."),
+        None => format!("If that data is outdated, rename `member` in {path:?}."),
+    };
     if not_on_volume(view, member).is_some() {
         retire.insert_str(
             0,
@@ -306,12 +315,7 @@ fn elsewhere(view: &ClusterView<'_>, member: &MemberView<'_>, other: &OtherData)
     let health = view.commands().health_command();
     let reload =
         reload(member).map(|line| Command::from(view.commands().on_member(member.observed, &line)));
-    let rename = join([
-        "mv",
-        "-nT",
-        &format!("{path}/member"),
-        &format!("{path}/member.outdated"),
-    ]);
+    let rename = join(["mv", "-nT", &member_directory, &retired]);
     let rename = Command::from(view.commands().on_member(member.observed, &rename));
     let go_back = Choice::new(
         format!("Open an editor on its node, and {change}. Then run these commands."),
@@ -337,6 +341,21 @@ fn elsewhere(view: &ClusterView<'_>, member: &MemberView<'_>, other: &OtherData)
         go_back.with_loss("nothing, unless that is an old copy and no peer has the later writes"),
         Choice::new(retire, [rename, health]).with_loss(ONLY_THERE),
     ])
+}
+
+/// Says how to make a member use `other`, if no single setting does that.
+fn way_back(other: &OtherData) -> String {
+    let path = other.location();
+    let data = match other.renamed_to {
+        Some(_) => format!(
+            "rename any `member` in its data directory to `member.outdated`, and put {path:?} in its place"
+        ),
+        None => format!("make its definition use {path:?}"),
+    };
+    match &other.wal_dir {
+        Some(log) => format!("{data}, with wal-dir {log:?}"),
+        None => data,
+    }
 }
 
 fn not_on_volume(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
@@ -391,7 +410,11 @@ impl ClusterView<'_> {
 
     /// Refuses a recovery that would not read the member's real data.
     pub(crate) fn data_elsewhere_refusal(&self, member: &MemberView<'_>) -> Option<Refusal> {
-        let finding = elsewhere(self, member, self.data_elsewhere(member)?);
+        // A recovery finds a renamed directory itself, and offers it as a source.
+        let other = self
+            .data_elsewhere(member)
+            .filter(|other| other.renamed_to.is_none())?;
+        let finding = elsewhere(self, member, other);
         let sentence = format!(
             "the data of {} would be left out: {}",
             member.label(),

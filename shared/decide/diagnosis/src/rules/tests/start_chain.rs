@@ -69,9 +69,34 @@ fn only_a_longer_history_beside_a_new_one_is_an_alarm() {
             bytes: 0,
             modified: now(),
             correction: None,
+            renamed_to: None,
+            wal_dir: None,
         }];
-        assert_eq!(findings(observation)[0].id == "data-elsewhere", is_alarm);
+        assert_eq!(
+            findings(observation.clone())[0].id == "data-elsewhere",
+            is_alarm
+        );
+        chain(&mut observation, 1).other_data[0].renamed_to = Some("member.bak".to_owned());
+        let finding = findings(observation).remove(0);
+        assert_eq!(finding.cause.contains("\"/old/member.bak\""), is_alarm);
     }
+}
+
+#[test]
+fn a_check_that_failed_is_reported_as_skipped() {
+    let mut observation = nodes::cluster_over_ssh(3, None);
+    chain(&mut observation, 2).add_failure(model::NodeCheck::Mounts, "no realpath");
+    let skipped = assess(observation.clone()).skipped_checks;
+    assert!(
+        skipped
+            .iter()
+            .any(|entry| entry.checks == ["mounts"] && entry.reason == "no realpath")
+    );
+    let (forecast, _) = crate::preflight::forecast(observation, &[(id(2), Default::default())]);
+    assert_eq!(
+        forecast.nodes[0].members[0].outcome,
+        crate::preflight::Outcome::Unknown
+    );
 }
 
 #[test]

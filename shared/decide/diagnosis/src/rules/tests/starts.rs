@@ -54,6 +54,27 @@ fn the_advice_to_start_says_whether_the_files_were_checked() {
 }
 
 #[test]
+fn a_log_that_fits_the_leader_does_not_make_a_start_safe() {
+    use crate::view::{ClusterView, FileComparison};
+    let observation = with_files(|_, _| ());
+    let mut view = ClusterView::new(&observation);
+    let member = view.members[2].clone();
+    assert_eq!(
+        view.start_safety(&member).doubt(),
+        Some(&planner::Doubt::DataNotCompared)
+    );
+    assert!(view.start_refusal(&member).is_some());
+    view.comparison = FileComparison::FitsQuorum(view.members[0].target());
+    assert!(!view.start_safety(&member).is_safe());
+    view.comparison = FileComparison::FitsQuorum(member.target());
+    assert!(view.start_safety(&member).is_safe());
+
+    let plan = assess(observation.clone()).plan;
+    assert_eq!(plan.steps[0].kind, planner::StepKind::Automatic);
+    assert_contains(&plan.steps[0].remedy.commands.concat(), " restart etcd-n3");
+}
+
+#[test]
 fn the_repair_of_a_restarting_member_says_what_is_known_about_its_files() {
     let line = "2026-11-22 07:32:27.101112 C | etcdmain: cannot access data directory: open /d/.touch: no space left on device";
     let cases: [(Change, &str); 4] = [

@@ -205,6 +205,8 @@ impl Operator<'_> {
         if !self.world.has_quorum() && self.is_intact() && has_sound_files(&self.world.nodes[index])
         {
             view.comparison = FileComparison::Intact(vec![target.clone()]);
+        } else if self.world.has_quorum() && verb == "restart" {
+            view.comparison = FileComparison::FitsQuorum(target.clone());
         }
         let refusals: Vec<Refusal> = match verb {
             "restart" => {

@@ -115,7 +115,12 @@ pub async fn follow(
                 Err(error) => chain.add_failure(NodeCheck::Mounts, error),
             }
             match others {
-                Ok(found) => chain.other_data = found,
+                Ok(found) => {
+                    chain.other_data = found.data;
+                    for reason in found.unreadable {
+                        chain.add_failure(NodeCheck::OtherData, reason);
+                    }
+                }
                 Err(error) => chain.add_failure(NodeCheck::OtherData, error),
             }
         }

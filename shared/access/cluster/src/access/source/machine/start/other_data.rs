@@ -4,11 +4,11 @@
 
 use std::path::Path;
 
-use etcd_files::{DatabaseState, read_database_state};
+use etcd_files::{DatabaseState, Member, read_database_state};
 use futures_util::future::join_all;
 use machine::Machine;
 use model::{
-    ListedMember, OtherData, ProcessObservation, ProcessState, Setting, StoredRaftState,
+    ListedMember, MemberId, OtherData, ProcessObservation, ProcessState, Setting, StoredRaftState,
     WalIdentity,
 };
 
@@ -19,29 +19,72 @@ use crate::access::nodes::Installation;
 /// Takes the data directory, its log directory, a file that a candidate must not be newer than, and more
 /// candidates. It prints nothing if the member's own data is established or restored: etcd has then purged the
 /// first log segment, or has the raft snapshot of term 1 that only a restore writes, or this tool has replaced it.
+/// Otherwise it prints `member` directories and separate logs. In another data directory, a renamed `member` is one
+/// that the operator has retired.
 const SEARCH: &str = r#"own=$1 log=$2 since=$3
-if ls "$log"/*.wal >&2; then
+if [ -e "$own/member/snap/db" ] && ls "$log"/*.wal >&2; then
     [ -e "$log/0000000000000000-0000000000000000.wal" ] || exit 0
     ! ls "$own"/member/snap/0000000000000001-*.snap >&2 || exit 0
     ! ls -d "$own"/member.before-*T*Z >&2 || exit 0
 fi
-for d in "${own%/*}" "${own%/*}"/* "$own"/* /var/lib/etcd /var/lib/etcd/* /data/etcd /var/lib/rancher/*/server/db/etcd "$@"; do
-    db=$d/member/snap/db
-    [ -f "$db" ] && ! [ "$d" -ef "$own" ] && ! { [ -e "$since" ] && [ "$db" -nt "$since" ]; } && realpath "$d"
-done | sort -u"#;
+member() {
+    [ -f "$1/snap/db" ] && ! [ "$1" -ef "$own/member" ] && ! { [ -e "$since" ] && [ "$1/snap/db" -nt "$since" ]; } &&
+        printf 'member %s/%s\n' "$(realpath "${1%/*}/")" "${1##*/}"
+}
+separate_log() { [ -d "$1" ] && ! [ "$1" -ef "$log" ] && set -- "$1" "$1"/*.wal && [ -f "$2" ] && printf 'log %s\n' "$(realpath "$1")"; }
+{
+    for d in "${own%/*}" "${own%/*}"/* "$own"/* /var/lib/etcd /var/lib/etcd/* /data/etcd /var/lib/rancher/*/server/db/etcd "$@"; do
+        member "$d/member"
+        separate_log "$d"
+    done
+    [ -z "$own" ] || for d in "$own"/member?* "${own%/*}"/member?*; do member "$d"; done
+    [ -z "$log" ] || for d in "${log%/*}"/* "$log"/*; do separate_log "$d"; done
+} | sort -u"#;
 
 /// Parts of the names under which this tool, RKE2 and k3s set data aside on purpose.
 const SET_ASIDE: [&str; 3] = [".before-", "/.kubectl-etcd", "/server/db/etcd-"];
 const MAX_DIRECTORIES: usize = 16;
 
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Candidates {
+    /// The directories that have `snap/db`.
+    members: Vec<String>,
+    logs: Vec<String>,
+}
+
+/// What a search has found.
+#[derive(Default)]
+pub(super) struct Found {
+    pub data: Vec<OtherData>,
+    /// Why it is unknown whether a directory holds data of this member.
+    pub unreadable: Vec<String>,
+}
+
+async fn search(machine: &dyn Machine, arguments: &[&str]) -> Result<Candidates, ScriptError> {
+    let mut found = Candidates::default();
+    for line in script_lines(machine, SEARCH, arguments).await? {
+        if line.ends_with(".outdated") || SET_ASIDE.iter().any(|part| line.contains(part)) {
+            continue;
+        }
+        match line.split_once(' ') {
+            Some(("member", path)) => found.members.push(path.to_owned()),
+            Some(("log", path)) => found.logs.push(path.to_owned()),
+            _ => {}
+        }
+    }
+    Ok(found)
+}
+
+/// The data directories in the usual places.
 pub(super) async fn directories(
     machine: &dyn Machine,
     arguments: &[&str],
 ) -> Result<Vec<String>, ScriptError> {
-    let mut paths = script_lines(machine, SEARCH, arguments).await?;
-    paths.retain(|path| !SET_ASIDE.iter().any(|part| path.contains(part)));
-    paths.truncate(MAX_DIRECTORIES);
-    Ok(paths)
+    let members = search(machine, arguments).await?.members;
+    let paths = members
+        .iter()
+        .filter_map(|path| path.strip_suffix("/member"));
+    Ok(paths.map(str::to_owned).collect())
 }
 
 /// Returns the ids in a directory's log, and the entry that its database has for that member.
@@ -63,7 +106,7 @@ pub(super) async fn find(
     installation: Option<&Installation>,
     process: &ProcessObservation,
     context: &ProcessContext,
-) -> Result<Vec<OtherData>, ScriptError> {
+) -> Result<Found, ScriptError> {
     let on_node = |flag| context.host_path(process.config.get(flag)?);
     let own = on_node("data-dir").unwrap_or_default();
     let log = on_node("wal-dir").unwrap_or_else(|| format!("{own}/member/wal"));
@@ -75,43 +118,121 @@ pub(super) async fn find(
     };
     let mut arguments = vec![own.as_str(), &log, &since];
     arguments.extend(mounts(context).into_iter().map(|(source, _)| source));
-    let paths = directories(machine, &arguments).await?;
+    let Candidates {
+        mut members,
+        mut logs,
+    } = search(machine, &arguments).await?;
+    let mut found = Found::default();
     // A database without its log is damaged data, and not a new directory.
-    if !paths.is_empty() && !machine.exists(&log).await && has_members(machine, &own).await {
-        return Ok(Vec::new());
+    if members.is_empty() || (!machine.exists(&log).await && has_members(machine, &own).await) {
+        return Ok(found);
     }
-    let peer_urls = &process.config.urls("initial-advertise-peer-urls");
-    let read = |path: String| async move {
-        let (identity, entry, raft) = stored_member(machine, &path).await?;
-        // Another etcd on this machine has another peer URL.
-        entry.peer_urls.iter().find(|url| peer_urls.contains(url))?;
-        let manifest = installation
-            .filter(|_| process.is_kubelet_managed())
-            .map(|it| it.file.as_str());
-        let files = Files::read(machine, manifest.as_slice()).await;
-        Some(OtherData {
-            identity,
-            commit_index: raft.commit_index,
-            bytes: raft.database_bytes?,
-            modified: machine
-                .metadata(&format!("{path}/member/snap/db"))
-                .await
-                .ok()?
-                .modified(),
-            correction: correction(process, context, &files, &path),
-            path,
-        })
+    if members.len() > MAX_DIRECTORIES {
+        found.unreadable.push(format!(
+            "only {MAX_DIRECTORIES} of {} directories with a database were read",
+            members.len()
+        ));
+    }
+    members.truncate(MAX_DIRECTORIES);
+    logs.truncate(MAX_DIRECTORIES);
+    let peer_urls = process.config.urls("initial-advertise-peer-urls");
+    let results = join_all(
+        members
+            .iter()
+            .map(|path| read(machine, path, &logs, &peer_urls)),
+    )
+    .await;
+    let manifest = installation
+        .filter(|_| process.is_kubelet_managed())
+        .map(|it| it.file.as_str());
+    for (path, result) in members.iter().zip(results) {
+        match result {
+            Ok(Some(mut other)) => {
+                if other.is_data_directory() {
+                    let files = Files::read(machine, manifest.as_slice()).await;
+                    other.correction = correction(process, context, &files, &other.path);
+                }
+                found.data.push(other);
+            }
+            Ok(None) => {}
+            Err(problem) => found.unreadable.push(format!(
+                "{path:?} may hold data of this member, but {problem}"
+            )),
+        }
+    }
+    Ok(found)
+}
+
+/// Reads a `member` directory, whose log may be one of `logs`. Returns `None` for the data of another member.
+async fn read(
+    machine: &dyn Machine,
+    directory: &str,
+    logs: &[String],
+    peer_urls: &[String],
+) -> Result<Option<OtherData>, &'static str> {
+    const UNREADABLE: &str = "its database cannot be read";
+    let Some(DatabaseState::Readable { members, bytes, .. }) =
+        database_state(machine, directory).await
+    else {
+        return Err(UNREADABLE);
     };
-    let found = join_all(paths.into_iter().map(read)).await;
-    Ok(found.into_iter().flatten().collect())
+    // Another etcd on this machine has another peer URL.
+    let is_own = |member: &&Member| member.peer_urls.iter().any(|url| peer_urls.contains(url));
+    let ids = Vec::from_iter(
+        members
+            .iter()
+            .filter(is_own)
+            .filter_map(|member| member.id.parse::<MemberId>().ok()),
+    );
+    if ids.is_empty() {
+        return Ok(None);
+    }
+    let (path, name) = directory.rsplit_once('/').ok_or(UNREADABLE)?;
+    // Only a directory that is named `member` lets its database complete the log.
+    let data_dir = if name == "member" { path } else { directory };
+    let inner = [format!("{directory}/wal")];
+    let has_inner_log = machine.exists(&inner[0]).await;
+    let mut newest: Option<(WalIdentity, u64, &String)> = None;
+    for log in if has_inner_log { &inner[..] } else { logs } {
+        let storage = read_storage(machine, data_dir.to_owned(), Some(log.clone())).await;
+        let Some((identity, raft)) = storage.identity.zip(storage.raft) else {
+            continue;
+        };
+        if !ids.contains(&identity.member) {
+            // The database of a peer lists this member too.
+            if has_inner_log {
+                return Ok(None);
+            }
+        } else if newest.is_none_or(|(_, index, _)| index < raft.commit_index) {
+            newest = Some((identity, raft.commit_index, log));
+        }
+    }
+    let (identity, commit_index, log) =
+        newest.ok_or("no readable write-ahead log was found for it")?;
+    let database = machine.metadata(&format!("{directory}/snap/db")).await;
+    Ok(Some(OtherData {
+        path: path.to_owned(),
+        identity,
+        commit_index,
+        bytes,
+        modified: database.map_err(|_| UNREADABLE)?.modified(),
+        correction: None,
+        renamed_to: (name != "member").then(|| name.to_owned()),
+        wal_dir: (!has_inner_log).then(|| log.clone()),
+    }))
+}
+
+async fn database_state(machine: &dyn Machine, member_directory: &str) -> Option<DatabaseState> {
+    let path = &format!("{member_directory}/snap/db");
+    read_database_state(|offset, bytes| async move {
+        machine.read_range(path, offset, bytes).await.ok()
+    })
+    .await
 }
 
 async fn has_members(machine: &dyn Machine, data_dir: &str) -> bool {
-    let path = &format!("{data_dir}/member/snap/db");
-    let state = read_database_state(|offset, bytes| async move {
-        machine.read_range(path, offset, bytes).await.ok()
-    });
-    matches!(state.await, Some(DatabaseState::Readable { members, .. }) if !members.is_empty())
+    let state = database_state(machine, &format!("{data_dir}/member")).await;
+    matches!(state, Some(DatabaseState::Readable { members, .. }) if !members.is_empty())
 }
 
 fn mounts(context: &ProcessContext) -> Vec<(&str, &str)> {
@@ -168,4 +289,46 @@ fn correction(
             )
             .wanting(path),
     )
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_renamed_directory_and_a_separate_log_are_candidates() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path().canonicalize().unwrap().display().to_string();
+        for file in [
+            "etcd/member/snap/db",
+            "etcd/member.bak/snap/db",
+            "etcd/member.outdated/snap/db",
+            "old one/member/snap/db",
+            "retired/member.old/snap/db",
+            "logs/new/0000000000000000-0000000000000000.wal",
+            "logs/old/0000000000000007-0000000000000900.wal",
+        ] {
+            let path = Path::new(&root).join(file);
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, "").unwrap();
+        }
+        let machine = machine::LocalMachine::with_root("/".as_ref());
+        let (own, log) = (format!("{root}/etcd"), format!("{root}/logs/new"));
+        let mut found = search(&machine, &[&own, &log, ""]).await.unwrap();
+        found.members.retain(|path| path.starts_with(&root));
+        found.logs.retain(|path| path.starts_with(&root));
+        assert_eq!(
+            found.members,
+            [
+                format!("{own}/member.bak"),
+                format!("{root}/old one/member")
+            ]
+        );
+        assert_eq!(found.logs, [format!("{root}/logs/old")]);
+        assert_eq!(
+            read(&machine, &found.members[0], &[], &[]).await,
+            Err("its database cannot be read")
+        );
+    }
 }
