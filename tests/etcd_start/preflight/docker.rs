@@ -58,3 +58,25 @@ fn every_prediction_comes_true() {
     };
     platform.run("ahead-d", CHANGES);
 }
+
+/// A real file system on a loop device. No boot follows, because that would detach the device.
+#[test]
+fn only_the_present_uuid_of_the_data_disk_is_accepted() {
+    let site = site("ahead-uuid");
+    site.shell(
+        "mkdir /run/disk; truncate -s 400M /var/lib/image; mkfs.ext4 -q /var/lib/image; mount -o loop /var/lib/image /run/disk
+        docker stop etcd; cp -a /var/lib/etcd/. /run/disk; mount --bind /run/disk /var/lib/etcd; docker start etcd",
+    );
+    site.etcdctl(&["put", "a", "b"]);
+    for (uuid, code) in [
+        ("$(blkid -p -o value -s UUID /var/lib/image)", 0),
+        ("0b5c1f6e-0000-4000-8000-000000000001", 4),
+    ] {
+        site.shell(&format!(
+            "echo UUID={uuid} /var/lib/etcd ext4 nofail >/etc/fstab"
+        ));
+        site.operators[0]
+            .health("preflight n2")
+            .assert_exit(code, &[]);
+    }
+}

@@ -277,6 +277,24 @@ fn a_fault_is_predicted_and_no_operation_runs_into_it() {
     );
 }
 
+/// systemd cannot mount anything on these nodes, so no boot follows.
+#[test]
+fn a_disk_that_a_boot_mounts_raises_no_alarm() {
+    let site = crate::systemd::site("ahead-disk", 3);
+    site.shell("mount_disk_by_hand ''; cd /etc/systemd/system; mkdir etcd.service.d");
+    for script in [
+        "echo $disk /var/lib/etcd/ none bind,nofail >/etc/fstab",
+        r": >/etc/fstab; printf '[Mount]\nWhat=%s\nWhere=/var/lib/etcd\nOptions=bind\n[Install]\nWantedBy=multi-user.target\n' $disk >var-lib-etcd.mount
+        systemctl enable var-lib-etcd.mount",
+        r"systemctl disable var-lib-etcd.mount; printf '[Unit]\nRequiresMountsFor=/var/lib/etcd\n' >etcd.service.d/disk.conf",
+    ] {
+        site.shell(&format!(
+            "cd /etc/systemd/system; {script}; systemctl daemon-reload"
+        ));
+        site.operators[0].health("preflight n2").assert_exit(0, &[]);
+    }
+}
+
 #[test]
 fn a_check_that_cannot_run_is_unknown() {
     let site = crate::systemd::site("ahead-unknown", 3);
