@@ -77,8 +77,9 @@ pub(crate) async fn check_start(
     if let Some(comparison) = comparison {
         view.comparison.clone_from(&comparison.files);
     }
-    if shares_history && view.start_safety(&member).doubt() == Some(&Doubt::DataNotCompared) {
-        view.comparison = FileComparison::FitsQuorum(member.target());
+    // Whatever the comparison has against a start is refused below.
+    if judgement.is_some() && view.start_safety(&member).doubt() == Some(&Doubt::DataNotCompared) {
+        view.comparison = FileComparison::WithQuorum(member.target());
     }
     let in_data = judgement
         .and_then(|it| it.start_hazard)

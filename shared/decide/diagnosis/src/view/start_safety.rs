@@ -16,8 +16,8 @@ pub enum FileComparison {
     Differ,
     /// These members share one history, and are enough for a quorum.
     Intact(Vec<Target>),
-    /// This member's data was compared with that of a running quorum, as `restart` does, and shares its history.
-    FitsQuorum(Target),
+    /// The caller compares this member's data with that of a running quorum, and refuses if they conflict.
+    WithQuorum(Target),
 }
 
 type Found = Option<(Hazard, String)>;
@@ -275,7 +275,7 @@ impl ClusterView<'_> {
             if raft.is_in_leader_log.is_none() {
                 return Some(Doubt::LogNotCompared);
             }
-            let is_compared = matches!(&self.comparison, FileComparison::FitsQuorum(target)
+            let is_compared = matches!(&self.comparison, FileComparison::WithQuorum(target)
                 if target.has_any_peer_url(&member.target().peer_urls));
             return (member.is_down() && !is_compared).then_some(Doubt::DataNotCompared);
         }

@@ -64,9 +64,9 @@ fn a_log_that_fits_the_leader_does_not_make_a_start_safe() {
         Some(&planner::Doubt::DataNotCompared)
     );
     assert!(view.start_refusal(&member).is_some());
-    view.comparison = FileComparison::FitsQuorum(view.members[0].target());
+    view.comparison = FileComparison::WithQuorum(view.members[0].target());
     assert!(!view.start_safety(&member).is_safe());
-    view.comparison = FileComparison::FitsQuorum(member.target());
+    view.comparison = FileComparison::WithQuorum(member.target());
     assert!(view.start_safety(&member).is_safe());
 
     let plan = assess(observation.clone()).plan;

@@ -206,7 +206,7 @@ impl Operator<'_> {
         {
             view.comparison = FileComparison::Intact(vec![target.clone()]);
         } else if self.world.has_quorum() && verb == "restart" {
-            view.comparison = FileComparison::FitsQuorum(target.clone());
+            view.comparison = FileComparison::WithQuorum(target.clone());
         }
         let refusals: Vec<Refusal> = match verb {
             "restart" => {
