@@ -4,6 +4,7 @@
 
 use machine::Machine;
 use machine::requests::Account;
+use machine::systemd::Unit;
 
 pub(super) enum Lookup {
     /// `None` stands for root, which needs no change of user.
@@ -11,6 +12,18 @@ pub(super) enum Lookup {
     /// With the user or the group that does not exist.
     Missing(String),
     Failed,
+}
+
+/// A dynamic user exists only while its unit runs, so the ids of this start stand in for those of the next.
+pub(super) async fn of_unit(machine: &dyn Machine, unit: &Unit) -> Lookup {
+    let [user, group] = match unit.has_dynamic_user() {
+        true => ["UID", "GID"].map(|property| unit.get(property)),
+        false => ["User", "Group"].map(|property| unit.get(property)),
+    };
+    if unit.has_dynamic_user() && user.parse::<u32>().is_err() {
+        return Lookup::Failed;
+    }
+    look_up(machine, user, group, unit.get("SupplementaryGroups")).await
 }
 
 /// `groups` has the names or ids that replace the user's own group, and then any further ones.

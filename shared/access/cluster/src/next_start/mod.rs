@@ -10,6 +10,7 @@ mod certificates;
 mod containerd;
 mod disks;
 mod docker;
+mod dynamic_user;
 mod examination;
 mod files;
 mod fstab;

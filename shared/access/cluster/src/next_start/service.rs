@@ -7,7 +7,8 @@ use machine::Machine;
 use machine::systemd::{EtcdService, Unit};
 use model::{Break, ProcessObservation, Setting, StartFault};
 
-use super::account::{Lookup, look_up};
+use super::account::{Lookup, of_unit};
+use super::dynamic_user::has_private_files;
 use super::examination::Examination;
 use super::files::Directories;
 use super::launch::Launch;
@@ -17,10 +18,9 @@ use crate::access::source::machine::start::evidence::Files;
 use crate::access::source::machine::start::service::{current_fault, needed_paths};
 
 /// With these, etcd sees other files than the node does.
-const OWN_PATHS: [&str; 6] = [
+const OWN_PATHS: [&str; 5] = [
     "RootDirectory",
     "RootImage",
-    "DynamicUser",
     "BindPaths",
     "BindReadOnlyPaths",
     "TemporaryFileSystem",
@@ -65,14 +65,8 @@ impl Examination<'_> {
                     .await;
             }
         };
-        let user = match look_up(
-            machine,
-            unit.get("User"),
-            unit.get("Group"),
-            unit.get("SupplementaryGroups"),
-        )
-        .await
-        {
+        self.check_wrapper(machine, &unit, &service).await;
+        let user = match of_unit(machine, &unit).await {
             Lookup::Found(user) => user,
             Lookup::Missing(what) => {
                 let setting = Setting::new("the unit file", unit.get("FragmentPath"), None);
@@ -101,6 +95,12 @@ impl Examination<'_> {
             service.environment.clone(),
         );
         match Launch::read(machine, command, locate).await {
+            Ok(launch) if unit.has_dynamic_user() && has_private_files(&launch.config) => {
+                self.skip(
+                    Part::Settings,
+                    "it has files that only its dynamic user can reach",
+                );
+            }
             Ok(mut launch) => {
                 launch.user.clone_from(&user);
                 self.check_launch(machine, &launch).await;
@@ -116,7 +116,10 @@ impl Examination<'_> {
         // systemd gives a StateDirectory to the user, and a command that runs before etcd may do the same.
         let may_be_corrected = !unit.get("StateDirectory").is_empty()
             || unit.programs("ExecStartPre").next().is_some();
-        let found = self.unwritable(machine, user, &directories).await;
+        let found = match unit.has_dynamic_user() {
+            true => self.foreign_file(machine, &unit, &directories).await,
+            false => self.unwritable(machine, user, &directories).await,
+        };
         self.report(found.map(|it| {
             if may_be_corrected {
                 it.indirectly()
@@ -126,6 +129,20 @@ impl Examination<'_> {
         }));
         self.check_mounts(machine, &directories).await;
         self.check_files(machine, &directories).await;
+    }
+
+    /// A trial runs only etcd, so nothing shows that a changed script would get that far.
+    async fn check_wrapper(&mut self, machine: &dyn Machine, unit: &Unit, service: &EtcdService) {
+        let started = unit.to_process_observation("").started_at;
+        for path in service.wrapper_files() {
+            let changed = machine.metadata(path).await.map(|file| file.changed());
+            if !changed.is_ok_and(|time| Some(time) <= started) {
+                let reason = format!(
+                    "{path:?} has changed since the last start, and a wrapper script cannot be tried"
+                );
+                self.skip(Part::Definition, reason);
+            }
+        }
     }
 
     /// Checks everything that systemd needs before it runs the program. Returns `None` if it cannot be asked.

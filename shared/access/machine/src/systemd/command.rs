@@ -28,7 +28,13 @@ impl UnitCommand {
             let text = machine.read_text(path).await;
             text.map_err(|error| UnitError::unreadable(path, &error))
         }));
-        let (files, environment) = tokio::try_join!(files, environment(machine, unit))?;
+        let (files, mut environment) = tokio::try_join!(files, environment(machine, unit))?;
+        // `systemctl show` does not print the credentials, for which systemd sets this variable.
+        let has_credentials = |line: &str| line.trim_start().starts_with("LoadCredential");
+        if files.iter().any(|text| text.lines().any(has_credentials)) {
+            let pair = format!("CREDENTIALS_DIRECTORY=/run/credentials/{}", unit.name());
+            environment.insert(0, pair);
+        }
         let words = exec_start(unit, &files)?;
         let words = expand_variables(&words, &environment)
             .ok_or_else(|| exec_start_error("uses a variable in an unsupported way"))?;
@@ -52,6 +58,11 @@ async fn environment(machine: &dyn Machine, unit: &Unit) -> Result<Vec<String>, 
     let mut pairs = split_words(unit.get("Environment"))
         .filter(|pairs| pairs.iter().all(|pair| pair.contains('=')))
         .ok_or_else(|| UnitError::new("Environment=", "contains unsupported characters"))?;
+    // systemd sets this itself, before the unit's own variables.
+    let state = Vec::from_iter(unit.state_directories()).join(":");
+    if !state.is_empty() {
+        pairs.insert(0, format!("STATE_DIRECTORY={state}"));
+    }
     for (path, is_optional) in unit.environment_files() {
         let setting = format!("EnvironmentFile={path}");
         if path.contains(['*', '?', '[']) {
@@ -125,5 +136,5 @@ fn without_shell(words: Vec<String>, environment: &[String]) -> Result<Vec<Strin
         .filter(|_| is_plain(script) || !script.contains(['"', '\'', '\\', '\n']))
         .and_then(|words| expand_variables(&words, environment))
         .filter(|words| words.iter().all(|word| is_plain(word)))
-        .ok_or_else(|| exec_start_error("is a shell script"))
+        .ok_or_else(|| UnitError::in_wrapper("ExecStart=", "is a shell script"))
 }

@@ -6,7 +6,9 @@ use etcd_api::config::parse_config_file;
 use model::EtcdConfig;
 
 use super::command::{UnitCommand, file_name};
-use super::{Unit, UnitError};
+use super::syntax::variable_value;
+use super::wrapper::{DEFAULT_PATH, HEAD_BYTES};
+use super::{Unit, UnitError, Wrapper};
 use crate::Machine;
 
 /// Programs that only change how the command after them is scheduled.
@@ -16,6 +18,8 @@ const ELF_MAGIC: &[u8] = b"\x7fELF";
 /// The command line, environment and settings with which a unit would start etcd.
 #[derive(Clone)]
 pub struct EtcdService {
+    /// The script that runs the command. The other fields describe the command with which it ends.
+    pub wrapper: Option<Wrapper>,
     /// The words before the binary, such as `ionice -c2`.
     pub launcher: Vec<String>,
     pub binary: String,
@@ -51,7 +55,12 @@ impl EtcdService {
 
     /// Reads the unit's files. It fails unless the unit certainly runs an etcd server.
     pub async fn load(machine: &dyn Machine, unit: &Unit) -> Result<Self, UnitError> {
-        let UnitCommand { words, environment } = UnitCommand::load(machine, unit).await?;
+        let command = UnitCommand::load(machine, unit).await?;
+        let (wrapper, UnitCommand { words, environment }) =
+            match Wrapper::follow(machine, &command).await? {
+                Some((wrapper, inner)) => (Some(wrapper), inner),
+                None => (None, command),
+            };
         let first = words.first().map_or("", |word| file_name(word));
         // etcd must be the first word, unless the command starts with a launcher.
         let position = words.iter().position(|word| file_name(word) == "etcd");
@@ -61,19 +70,26 @@ impl EtcdService {
         else {
             let program = unit.programs("ExecStart").next().unwrap_or_default();
             let problem = format!("runs {program} instead of etcd");
-            return Err(UnitError::new("ExecStart=", problem));
+            return Err(UnitError::in_wrapper("ExecStart=", problem));
         };
         if arguments.first().is_some_and(|word| !word.starts_with('-')) {
             let problem = "runs a subcommand instead of an etcd server";
             return Err(UnitError::new("ExecStart=", problem));
         }
+        let mut binary = binary.clone();
+        if wrapper.is_some() {
+            let search = variable_value(&environment, "PATH").unwrap_or(DEFAULT_PATH);
+            let problem = "is a script whose etcd is neither an absolute path nor in its PATH";
+            let found = find_program(machine, &binary, search).await;
+            binary = found.ok_or_else(|| UnitError::in_wrapper("ExecStart=", problem))?;
+        }
         // When kubespray runs etcd in Docker, /usr/local/bin/etcd is a script.
         let setting = format!("ExecStart={binary}");
-        match machine.read_range(binary, 0, ELF_MAGIC.len() as u64).await {
-            Ok(magic) if magic == ELF_MAGIC => {}
-            Ok(_) => {
+        match is_binary(machine, &binary).await {
+            Ok(true) => {}
+            Ok(false) => {
                 let problem = "is a script instead of the etcd binary";
-                return Err(UnitError::new(setting, problem));
+                return Err(UnitError::in_wrapper(setting, problem));
             }
             Err(error) => return Err(UnitError::unreadable(setting, &error)),
         }
@@ -104,8 +120,9 @@ impl EtcdService {
         }
         let config = config.with_defaults(&base);
         Ok(Self {
+            wrapper,
             launcher: launcher.to_vec(),
-            binary: binary.clone(),
+            binary,
             arguments: arguments.to_vec(),
             environment,
             working_directory: working_directory.to_owned(),
@@ -113,4 +130,36 @@ impl EtcdService {
             config_text,
         })
     }
+
+    /// The wrapper script and the files that it reads.
+    pub fn wrapper_files(&self) -> impl Iterator<Item = &str> {
+        let files = self.wrapper.iter().flat_map(|wrapper| &wrapper.files);
+        files.map(String::as_str)
+    }
+}
+
+pub(super) async fn is_binary(machine: &dyn Machine, path: &str) -> std::io::Result<bool> {
+    Ok(machine
+        .read_range(path, 0, HEAD_BYTES)
+        .await?
+        .starts_with(ELF_MAGIC))
+}
+
+/// Finds a program as a shell with this `PATH` does. Returns `None` if that depends on the working directory.
+pub(super) async fn find_program(
+    machine: &dyn Machine,
+    name: &str,
+    search: &str,
+) -> Option<String> {
+    if name.contains('/') {
+        return name.starts_with('/').then(|| name.to_owned());
+    }
+    for directory in search.split(':').take_while(|path| path.starts_with('/')) {
+        let path = format!("{}/{name}", directory.trim_end_matches('/'));
+        let found = machine.metadata(&path).await;
+        if found.is_ok_and(|file| file.is_file() && file.is_executable()) {
+            return Some(path);
+        }
+    }
+    None
 }

@@ -112,7 +112,7 @@ fn read_value(chars: &mut impl Iterator<Item = char>) -> String {
     value
 }
 
-fn is_variable_name(text: &str) -> bool {
+pub(super) fn is_variable_name(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
 }
 

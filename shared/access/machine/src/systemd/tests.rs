@@ -11,13 +11,13 @@ use crate::LocalMachine;
 type Files<'a> = &'a [(&'a str, &'a str)];
 
 /// A node with a unit whose `ExecStart=` is `written` in its file and `shown` by systemctl.
-fn node(written: &str, shown: &str, files: Files<'_>) -> (LocalMachine, Unit, TempDir) {
+pub(super) fn node(written: &str, shown: &str, files: Files<'_>) -> (LocalMachine, Unit, TempDir) {
     let root = tempfile::tempdir().unwrap();
     let text = format!("[Service]\nExecStart=/old\nExecStart=\nExecStart = {written}");
     for (path, text) in [
         ("unit", text.as_str()),
         ("etcd", "\x7fELF"),
-        ("script/etcd", "#!/bin/sh"),
+        ("script/etcd", "#!/bin/sh\n"),
     ]
     .iter()
     .chain(files)

@@ -23,6 +23,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 pub struct UnitError {
     setting: String,
     problem: String,
+    is_in_wrapper: bool,
 }
 
 impl UnitError {
@@ -31,7 +32,20 @@ impl UnitError {
         Self {
             setting: setting.into(),
             problem: problem.into(),
+            is_in_wrapper: false,
         }
+    }
+
+    pub(super) fn in_wrapper(setting: impl Into<String>, problem: impl Into<String>) -> Self {
+        Self {
+            is_in_wrapper: true,
+            ..Self::new(setting, problem)
+        }
+    }
+
+    /// Whether the unit runs a program or a script that hides etcd's command line.
+    pub fn is_in_wrapper(&self) -> bool {
+        self.is_in_wrapper
     }
 
     pub(super) fn unreadable(file: impl Into<String>, error: &io::Error) -> Self {

@@ -12,10 +12,9 @@ use crate::JoinSettings;
 use crate::paths::file_name;
 
 const REMAPS_PATHS: &str = "gives the service paths that differ from the node's";
-const UNSUPPORTED_PROPERTIES: [(&str, &str); 9] = [
+const UNSUPPORTED_PROPERTIES: [(&str, &str); 8] = [
     ("RootDirectory", REMAPS_PATHS),
     ("RootImage", REMAPS_PATHS),
-    ("DynamicUser", REMAPS_PATHS),
     ("BindPaths", REMAPS_PATHS),
     ("BindReadOnlyPaths", REMAPS_PATHS),
     ("TemporaryFileSystem", REMAPS_PATHS),

@@ -3,14 +3,17 @@
 //! Builds the files that a replacement adds to a systemd unit, without any I/O. The *guard* drop-in
 //! keeps the unit from starting, and the *join* files make etcd join the existing cluster.
 
+use std::collections::BTreeMap;
+
 use base::shell::{join, quote};
-use machine::systemd::{EtcdService, GUARD_DROP_IN, UnitError};
+use machine::systemd::{EtcdService, GUARD_DROP_IN, UnitError, Wrapper};
 
 use crate::command_line::{CommandLine, parse_flag};
 use crate::{JoinSettings, settings_text};
 
 pub(super) const JOIN_DROP_IN: &str = "zz-kubectl-etcd-join.conf";
 const JOIN_ENVIRONMENT: &str = "zz-kubectl-etcd-join.env";
+const JOIN_SCRIPT: &str = "zz-kubectl-etcd-join.sh";
 pub(super) const JOIN_CONFIG: &str = "zz-kubectl-etcd-join.yaml";
 
 pub(super) struct NewFile {
@@ -56,7 +59,7 @@ pub(super) fn path(unit: &str, name: &str) -> String {
 
 /// Lists the join files in removal order. The drop-in is first, because it refers to the others.
 pub(super) fn join_paths(unit: &str) -> Vec<String> {
-    [JOIN_DROP_IN, JOIN_ENVIRONMENT, JOIN_CONFIG]
+    [JOIN_DROP_IN, JOIN_ENVIRONMENT, JOIN_SCRIPT, JOIN_CONFIG]
         .map(|name| path(unit, name))
         .to_vec()
 }
@@ -116,33 +119,76 @@ pub(super) fn join_files(
             .map_err(|_| UnitError::new("ExecStart=", "has several flags in one argument"))?;
     }
 
+    let variables = changed_variables(&service.environment, &command_line.environment);
+    let program = service.launcher.iter().chain([&service.binary]);
+    let command = program.chain(&command_line.command);
     let mut directives = String::new();
-    let text = environment_overrides(&service.environment, &command_line.environment);
-    if !text.is_empty() {
-        let file = path(unit, JOIN_ENVIRONMENT);
-        // `Environment=` would not do: the operator's environment files override it.
-        directives += &format!("EnvironmentFile={file}\n");
-        files.push(NewFile::new(file, &text));
-    }
-    if command_line.command != service.arguments {
-        let program = service.launcher.iter().chain([&service.binary]);
-        let command = program.chain(&command_line.command);
-        // systemd expands `%` and `$` unless they are doubled.
-        let command: Vec<_> = command
-            .map(|word| systemd_quote(word).replace('%', "%%").replace('$', "$$"))
-            .collect();
-        // The empty assignment discards the unit's own command.
-        directives += &format!("ExecStart=\nExecStart={}\n", command.join(" "));
+    if let Some(wrapper) = &service.wrapper {
+        // The script could override any setting in the unit, so a copy of it makes the changes last.
+        let copy = path(unit, JOIN_SCRIPT);
+        directives = exec_start(
+            wrapper
+                .shell
+                .iter()
+                .chain([&copy])
+                .chain(&wrapper.arguments),
+        );
+        files.push(NewFile {
+            permissions_from: Some(wrapper.path.clone()),
+            ..NewFile::new(copy, &join_script(wrapper, &variables, command))
+        });
+    } else {
+        if !variables.is_empty() {
+            let file = path(unit, JOIN_ENVIRONMENT);
+            // `Environment=` would not do: the operator's environment files override it.
+            directives += &format!("EnvironmentFile={file}\n");
+            let line = |(name, value): (&str, &str)| format!("{name}={}\n", systemd_quote(value));
+            files.push(NewFile::new(
+                file,
+                &String::from_iter(variables.into_iter().map(line)),
+            ));
+        }
+        if command_line.command != service.arguments {
+            directives += &exec_start(command);
+        }
     }
     files.push(join_drop_in(unit, &directives));
     Ok(files)
 }
 
-/// Builds the environment file that turns the variables `old` into `new`. It is empty if none differs.
-fn environment_overrides(old: &[String], new: &[String]) -> String {
+/// Builds a script that does what the wrapper does, and then runs `command` with these variables.
+fn join_script<'a>(
+    wrapper: &Wrapper,
+    variables: &BTreeMap<&str, &str>,
+    command: impl Iterator<Item = &'a String>,
+) -> String {
+    // `quote` can use a command substitution, with which the script could not be read back.
+    let literal = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
+    let mut text = wrapper.preamble.clone();
+    for (name, value) in variables {
+        text += &format!("export {name}={}\n", literal(value));
+    }
+    let words = Vec::from_iter(command.map(|word| literal(word)));
+    text + &format!("exec {}\n", words.join(" "))
+}
+
+/// Builds the directives that replace the unit's command. The empty assignment discards the old one.
+pub(super) fn exec_start<'a>(command: impl Iterator<Item = &'a String>) -> String {
+    // systemd expands `$` in a command unless it is doubled.
+    let words = Vec::from_iter(command.map(|word| unit_value(word).replace('$', "$$")));
+    format!("ExecStart=\nExecStart={}\n", words.join(" "))
+}
+
+/// Quotes a word for a unit file, in which `%` begins a specifier.
+pub(super) fn unit_value(text: &str) -> String {
+    systemd_quote(text).replace('%', "%%")
+}
+
+/// Returns the assignments that turn the variables `old` into `new`.
+fn changed_variables<'a>(old: &'a [String], new: &'a [String]) -> BTreeMap<&'a str, &'a str> {
     // Give each changed or removed variable an empty value, which etcd ignores.
     let replaced = old.iter().filter(|pair| !new.contains(pair));
-    let mut variables: std::collections::BTreeMap<_, _> = replaced
+    let mut variables: BTreeMap<_, _> = replaced
         .filter_map(|pair| Some((pair.split_once('=')?.0, "")))
         .collect();
     // Fill in the new values of those that were changed or added.
@@ -153,8 +199,7 @@ fn environment_overrides(old: &[String], new: &[String]) -> String {
             variables.insert(name, value);
         }
     }
-    let line = |(name, value): (&str, &str)| format!("{name}={}\n", systemd_quote(value));
-    variables.into_iter().map(line).collect()
+    variables
 }
 
 fn systemd_quote(text: &str) -> String {
@@ -167,9 +212,49 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_copy_of_the_wrapper_makes_the_changes_and_holds_no_other_variable() {
+        let strings = |words: &[&str]| words.iter().map(ToString::to_string).collect();
+        let service = EtcdService {
+            wrapper: Some(Wrapper {
+                shell: strings(&["/bin/sh", "-a"]),
+                path: "/start".to_owned(),
+                arguments: strings(&["one"]),
+                preamble: ". /settings\n".to_owned(),
+                files: Vec::new(),
+            }),
+            launcher: Vec::new(),
+            binary: "/etcd".to_owned(),
+            arguments: strings(&["--name=it's", "--initial-cluster=old"]),
+            environment: strings(&["ETCD_INITIAL_CLUSTER_STATE=new", "SECRET=s"]),
+            working_directory: String::new(),
+            config: Default::default(),
+            config_text: None,
+        };
+        let settings = JoinSettings {
+            initial_cluster: "a=b".to_owned(),
+            removed: Vec::new(),
+        };
+        let files = join_files("etcd.service", &service, &settings).unwrap();
+        assert_eq!(
+            Vec::from_iter(files[0].text.lines().skip(1)),
+            [
+                ". /settings",
+                "export ETCD_INITIAL_CLUSTER_STATE='existing'",
+                r"exec '/etcd' '--name=it'\''s' '--initial-cluster=a=b'"
+            ]
+        );
+        let start = format!(
+            "ExecStart=\"/bin/sh\" \"-a\" \"{}\" \"one\"\n",
+            files[0].path
+        );
+        assert!(files[1].text.ends_with(&start));
+    }
+
+    #[test]
     fn each_setting_is_overridden_where_it_is_made() {
         let strings = |words: &[&str]| words.iter().map(ToString::to_string).collect();
         let service = EtcdService {
+            wrapper: None,
             launcher: strings(&["/bin/nice"]),
             binary: "/etcd".to_owned(),
             arguments: strings(&["--name=a \"5%\" $b", "--initial-cluster", "old"]),

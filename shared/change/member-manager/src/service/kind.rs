@@ -5,6 +5,7 @@
 use async_trait::async_trait;
 use base::error::ShownError;
 use diagnosis::rules::member_health;
+use diagnosis::view::ClusterView;
 use model::{Distribution, ProcessKind};
 
 use super::control::UnitControl;
@@ -72,6 +73,9 @@ fn build_manager(request: &NodeRequest<'_>) -> Option<ServiceManager> {
         rancher,
         peer_urls: request.target.peer_urls.clone(),
         healthy_peers,
+        repair_command: ClusterView::new(request.observation)
+            .commands()
+            .repair_command(),
         nodes: request.settings.nodes.clone(),
         aside_dir: request.aside_dir.map(str::to_owned),
         version: version.into(),

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use base::shell::{join, quote};
 use base::stop_flag::StopFlag;
 use cluster::access::{file_tail, pod_logs};
-use machine::systemd::GUARD_DROP_IN;
+use machine::systemd::{GUARD_DROP_IN, PRIVATE_STATE};
 use model::Distribution;
 use planner::{Refusal, RefusalId};
 use serde_json::json;
@@ -97,14 +97,7 @@ impl MemberManager for ServiceManager {
             }
         };
         if access == DataAccess::Lock && !self.control.exists(&paths.data_dir).await? {
-            // The lock file needs the deleted data directory. Re-create it so that etcd can write to it.
-            let unit = self.control.unit().await?;
-            let user = Some(unit.get("User"))
-                .filter(|user| !user.is_empty())
-                .unwrap_or("root");
-            self.control
-                .run(&["install", "-d", "-m", "700", "-o", user, &paths.data_dir])
-                .await?;
+            self.create_data_dir(&paths.data_dir).await?;
         }
         let runner = Rc::new(self.control.runner.clone());
         Ok(Some(MemberData { runner, paths }))
@@ -378,6 +371,28 @@ impl MemberManager for ServiceManager {
 }
 
 impl ServiceManager {
+    /// Re-creates a deleted data directory for the lock file, so that etcd can write to it.
+    async fn create_data_dir(&self, path: &str) -> Result<(), NodeError> {
+        let (unit, control) = (self.control.unit().await?, &self.control);
+        let install = ["install", "-d", "-m", "700"];
+        if let Some(private) = unit.private_path(path) {
+            // systemd corrects the owners at a start only if the state directory itself has the wrong one.
+            let reference = format!("--reference={}", private.state_directory);
+            control
+                .run(&[&install[..], &[PRIVATE_STATE, path]].concat())
+                .await?;
+            return control.run(&["chown", &reference, path]).await.map(drop);
+        }
+        let user = match unit.get("User") {
+            "" => "root",
+            user => user,
+        };
+        control
+            .run(&[&install[..], &["-o", user, path]].concat())
+            .await
+            .map(drop)
+    }
+
     fn guard_path(&self) -> String {
         drop_ins::path(&self.control.name, GUARD_DROP_IN)
     }

@@ -6,9 +6,11 @@
 //! stopped unit from starting, and the *join* drop-in holds the settings for joining the cluster. Both are
 //! in `/etc`, so they survive a reboot, and they show how far an interrupted replacement got.
 
+mod bypass;
 mod checks;
 mod control;
 mod drop_ins;
+mod dynamic_user;
 mod kind;
 mod manager;
 mod peer_settings;

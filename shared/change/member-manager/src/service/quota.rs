@@ -94,7 +94,13 @@ impl ServiceManager {
             }));
         };
         let environment = service.unit.environment_files().map(|(path, _)| path);
-        let paths = Vec::from_iter(service.unit.files().chain(environment));
+        let paths = Vec::from_iter(
+            service
+                .unit
+                .files()
+                .chain(environment)
+                .chain(etcd.wrapper_files()),
+        );
         // A later file overrides an earlier one.
         for path in paths.into_iter().rev() {
             let set_quota = |text: &str| replace_quota_value(text, old_quota, bytes);

@@ -66,7 +66,8 @@ pub(super) struct ServiceManager {
     pub peer_urls: Vec<String>,
     /// The hosts of the other voters that were healthy when the command began.
     pub healthy_peers: Vec<String>,
-
+    /// For the procedure that a wrapper script needs.
+    pub repair_command: String,
     /// The nodes that were reached, on which the peers' settings are read.
     pub nodes: DiscoveredNodes,
     /// `--aside-dir`: where the old data is kept.
@@ -113,8 +114,21 @@ impl ServiceManager {
             };
             (config, paths, Program::Rancher(server))
         } else {
-            let etcd = EtcdService::load(machine, &unit).await.map_err(refuse)?;
-            let paths = DataPaths::from_config(&etcd.config, &etcd.working_directory);
+            let etcd = match EtcdService::load(machine, &unit).await {
+                Err(error) if error.is_in_wrapper() => {
+                    let refusal = Box::pin(self.wrapper_refusal(&unit, &error)).await;
+                    machine
+                        .check_connection()
+                        .map_err(NodeError::from_machine)?;
+                    return Err(refusal.into());
+                }
+                loaded => loaded.map_err(refuse)?,
+            };
+            let mut paths = DataPaths::from_config(&etcd.config, &etcd.working_directory);
+            if unit.has_dynamic_user() {
+                let located = super::dynamic_user::locate(machine, &unit, &mut paths).await;
+                located.map_err(refuse)?;
+            }
             (etcd.config.clone(), paths, Program::Etcd(etcd))
         };
         if !paths.data_dir.starts_with('/') {
@@ -165,8 +179,8 @@ impl ServiceManager {
                 self.control.runner.description
             ),
             remedy: format!(
-                "On the node, correct or remove that setting and reload systemd. Then try again.\n  \
-                 $ systemctl cat {}\n  $ systemctl daemon-reload",
+                "On the node, find that setting with `systemctl cat {}`, correct or remove it, and run \
+                 `systemctl daemon-reload`. Then try again.",
                 base::shell::quote(&self.control.name)
             ),
         }

@@ -162,11 +162,27 @@ impl Restart {
             }
         }
         self.refusals.dedup();
+        self.adapt_wrapper_procedure();
         if self.refusals.is_empty() {
             self.refusals = Vec::from_iter(self.put_newest_first());
         }
         self.checked_at = Some(Instant::now());
         Ok(())
+    }
+
+    /// The procedure for a wrapper script covers every member, so it is printed once. The `repair` in its middle
+    /// would restart no healthy member, so this restart takes its place.
+    fn adapt_wrapper_procedure(&mut self) {
+        let repair = self.view().commands().repair_command();
+        let names = base::shell::join(self.record.members().map(|it| it.name.as_str()));
+        let mut restart = Some(self.context.options.command(&format!("restart {names}")));
+        self.refusals.retain_mut(|refusal| {
+            let found = refusal.commands.iter_mut().find(|it| it.as_str() == repair);
+            match found.filter(|_| refusal.id == RefusalId::UnitNotUnderstood) {
+                Some(command) => restart.take().map(|line| *command = line.into()).is_some(),
+                None => true,
+            }
+        });
     }
 
     /// Refuses if the members to start would form a quorum without the one that has the newest log.

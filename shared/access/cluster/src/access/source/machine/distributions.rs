@@ -6,7 +6,7 @@
 use etcd_api::config::{certificate_paths, in_target_cluster, may_share_cluster};
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
-use machine::systemd::{EtcdService, RancherServer, Unit};
+use machine::systemd::{EtcdService, LastStart, RancherServer, Unit};
 use machine::{Machine, systemd};
 use model::{Distribution, EtcdConfig};
 
@@ -147,7 +147,10 @@ async fn with_systemd_unit(
     let (unit, service) = services.swap_remove(index);
     let environment = &service.environment;
     let environment_files = unit.environment_files().map(|(path, _)| path);
-    let files = unit.files().chain(environment_files);
+    let files = unit
+        .files()
+        .chain(environment_files)
+        .chain(service.wrapper_files());
     let config_file = service.config.config_file.as_deref();
     Some(Installation {
         moved_manifests: Vec::new(),
@@ -181,8 +184,15 @@ async fn from_broken_unit(
             &machine.read_text(path).await.unwrap_or_default(),
         ));
     }
-    let config =
-        super::start::remaining_settings(machine, unit.get("ExecStart"), &environment).await?;
+    let mut command = unit.get("ExecStart").to_owned();
+    // A wrapper's settings are not in the unit, but etcd logged them.
+    let error = EtcdService::load(machine, unit).await.err();
+    if error.is_some_and(|error| error.is_in_wrapper())
+        && let Some(start) = LastStart::read(machine, unit).await
+    {
+        (command, environment) = (start.arguments.join(" "), start.environment);
+    }
+    let config = super::start::remaining_settings(machine, &command, &environment).await?;
     Some(Installation {
         moved_manifests: Vec::new(),
         unit_files: Vec::new(),

@@ -24,11 +24,10 @@ use super::{disk_usage, running_servers};
 use crate::access::nodes::Installation;
 use crate::access::nodes::mounts::{host_path, mounts};
 
-/// With these settings, a unit's paths or its user differ from the node's.
-const SANDBOX_SETTINGS: [&str; 5] = [
+/// With these settings, a unit's paths differ from the node's.
+const SANDBOX_SETTINGS: [&str; 4] = [
     "RootDirectory",
     "RootImage",
-    "DynamicUser",
     "BindPaths",
     "TemporaryFileSystem",
 ];
@@ -315,6 +314,11 @@ async fn unit_context(machine: &dyn Machine, name: &str, data_dir: &str) -> Opti
     let has_private_data_dir = is_set("PrivateTmp") && data_dir.contains("/tmp/");
     if has_private_data_dir || SANDBOX_SETTINGS.into_iter().any(is_set) {
         return None;
+    }
+    // systemd corrects the owner at each start. Without its link, the data would seem to be gone.
+    if unit.has_dynamic_user() {
+        let is_linked = machine.exists(&unit.private_path(data_dir)?.link).await;
+        return is_linked.then(ProcessContext::default);
     }
     // A unit that runs as root may start etcd as another user, as k0s and RKE2 do.
     let user = unit.get("User");
