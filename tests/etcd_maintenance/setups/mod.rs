@@ -4,6 +4,7 @@
 
 mod containers;
 mod services;
+mod table;
 mod tutorials;
 
 use lab::{Lab, LabSpec, PATIENCE, ServiceLab, Style, User, until};

@@ -70,7 +70,7 @@ pub use shared_lab::SharedLab;
 pub use slow_link::{LinkSpeed, SlowLink, Traffic};
 pub use spec::LabSpec;
 pub use stateful_set::{Shape, StatefulSet};
-pub use systemd::{ServiceLab, Style};
+pub use systemd::{Sandboxes, ServiceLab, Style};
 pub use test_run::TestRun;
 pub use wait::{PATIENCE, eventually, require, until, within};
 pub use writers::{Writers, Written};

@@ -68,5 +68,7 @@ rmdir /host
 # Without CAP_SYS_ADMIN, nothing on the node can undo these mounts.
 keep=+chown,+dac_override,+fowner,+fsetid,+kill,+setgid,+setuid,+setpcap
 keep=$keep,+net_bind_service,+sys_chroot,+sys_ptrace,+audit_write
+# systemd refuses to start a unit with DynamicUser= unless it can give the unit a mount namespace.
+if [ -e /etc/lab/sandboxes ]; then keep=$keep,+sys_admin; fi
 exec setpriv --bounding-set "-all,$keep" --inh-caps -all \
     env -i container=lab /usr/lib/systemd/systemd --unit=multi-user.target

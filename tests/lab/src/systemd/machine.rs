@@ -95,6 +95,15 @@ pub(super) fn install(node: &Node) -> Result<()> {
     write(&node.folder().join("boot.sh"), include_str!("boot.sh"))
 }
 
+/// Lets systemd create mount namespaces from the next boot on. A login still cannot mount anything.
+pub(super) fn allow_sandboxes(node: &Node) -> Result<()> {
+    write(&node.host_path("/etc/lab/sandboxes"), "")?;
+    write(
+        &node.host_path("/etc/systemd/system/ssh.service.d/capabilities.conf"),
+        "[Service]\nCapabilityBoundingSet=~CAP_SYS_ADMIN\n",
+    )
+}
+
 /// Boots the node and waits until it accepts ssh connections.
 pub(super) fn power_on(node: &Node, lab: &str) -> Result<()> {
     let log = node.folder().join("var-log/init.log");

@@ -6,5 +6,5 @@ mod machine;
 mod service_lab;
 mod style;
 
-pub use service_lab::ServiceLab;
+pub use service_lab::{Sandboxes, ServiceLab};
 pub use style::Style;

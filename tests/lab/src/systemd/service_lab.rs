@@ -22,6 +22,16 @@ const SHORT_ELECTIONS: &str = "sed -i -e /HEARTBEAT/d -e /ELECTION/d /etc/etcd/e
 enum Origin {
     Founded,
     Grown,
+    Adapted(Sandboxes),
+}
+
+/// What systemd does with settings such as `ProtectSystem=`, which need a mount namespace.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Sandboxes {
+    /// It ignores them, and does not start a unit with `DynamicUser=`.
+    Ignored,
+    /// It applies them, for which it keeps `CAP_SYS_ADMIN`.
+    Applied,
 }
 
 /// An etcd cluster whose members are systemd services. Dropping it takes it down.
@@ -61,6 +71,18 @@ impl ServiceLab {
         )
     }
 
+    /// Like [`Self::with_short_elections`], with three members of etcd 3.5.16. Before the first start, `script`
+    /// changes the installation of [`Style::Etcdadm`] on each node.
+    pub fn adapted(name: &str, script: &str, sandboxes: Sandboxes) -> Result<Self> {
+        let script = format!("{SHORT_ELECTIONS}{script}\nsystemctl daemon-reload; ");
+        Self::start(
+            name,
+            &[Style::Etcdadm; 3],
+            &script,
+            Origin::Adapted(sandboxes),
+        )
+    }
+
     fn join(&self, index: usize, start: &str) -> Result<()> {
         let node = self.node(index);
         let change = |words: &[&str]| {
@@ -96,10 +118,9 @@ impl ServiceLab {
 
     fn start(name: &str, styles: &[Style], before_start: &str, origin: Origin) -> Result<Self> {
         ensure_tools()?;
-        let usual = if origin == Origin::Grown {
-            EtcdRelease::Trixie
-        } else {
-            EtcdRelease::Sid
+        let usual = match origin {
+            Origin::Founded => EtcdRelease::Sid,
+            Origin::Grown | Origin::Adapted(_) => EtcdRelease::Trixie,
         };
         let binaries = EtcdBinaries::of(&EtcdRelease::given_or(usual))?;
         let run = TestRun::current();
@@ -143,6 +164,9 @@ impl ServiceLab {
             peer_pki.issue(&node.name, &certificate)?;
             prepare(node, &lab.nodes, &lab.spec.engine, "vfs", &keys)?;
             machine::install(node)?;
+            if origin == Origin::Adapted(Sandboxes::Applied) {
+                machine::allow_sandboxes(node)?;
+            }
             lab.style(node.index)
                 .install(node, &lab.nodes, pki, &binaries)?;
             network.connect(node.index)?;
@@ -165,7 +189,7 @@ impl ServiceLab {
                 lab.shell(
                     index,
                     &format!(
-                        "{before_start}chown -R etcd: /var/lib/etcd /etc/etcd/pki; {enable} {events} --no-block"
+                        "chown -R etcd: /var/lib/etcd /etc/etcd/pki; {before_start}{enable} {events} --no-block"
                     ),
                 )?;
             }
