@@ -21,6 +21,7 @@ mod restores;
 mod salvage;
 mod scenarios;
 mod service_settings;
+mod without_log;
 
 use lab::Scenarios;
 

@@ -71,7 +71,7 @@ fn assert_complete(report: Value) -> Value {
     report
 }
 
-fn single_member() -> Outage {
+pub fn single_member() -> Outage {
     let outage = Outage::of(LabSpec {
         nodes: 1,
         ..LabSpec::named("recover").members(1)
@@ -112,7 +112,7 @@ fn corrupt_single_member() {
     assert!(fs::read(old.join("snap/db")).unwrap() == before);
 }
 
-fn overwrite(path: &Path, offset: u64, bytes: &[u8]) {
+pub fn overwrite(path: &Path, offset: u64, bytes: &[u8]) {
     let file = File::options().write(true).open(path).unwrap();
     file.write_all_at(bytes, offset).unwrap();
 }

@@ -26,3 +26,4 @@ mod replays;
 mod score;
 mod seeded;
 mod stored;
+mod without_log;

@@ -98,7 +98,9 @@ fn the_oldest_keys_stay_deleted_or_need_consent() {
         }
         fs::write(db_of(&data), bytes).unwrap();
         assert_eq!(Bolt(&run(release, &[&data], &[]).1).state(), served(etcd));
-        assert_refused(&run(release, &[&db_of(&data)], &[]).0, "No complete tree");
+        let (alone, _) = run(release, &[&db_of(&data)], &[]);
+        assert_refused(&alone, "No complete tree");
+        assert_refused(&alone, "is sound, and a salvage can bring back");
     }
 }
 

@@ -9,9 +9,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use base::error::{Kind, ShownError};
+use base::plugin::Plugin;
+use base::shell::quote;
 use clap::Args;
 use cli::output::Printer;
 use cli::system::sync_dir;
+use cluster::data::LocalInput;
 use diagnosis::distributions::restore_snapshot;
 use engine::interrupt::cancel_on_interrupt;
 use engine::output;
@@ -72,6 +75,10 @@ struct Report<'a> {
     /// Whether there was no etcd, and a replay would recover more.
     needs_etcd: bool,
     restore: Option<Remedy>,
+    /// A sound backup among the inputs that has a higher revision than the result.
+    newer_backup: Option<PathBuf>,
+    /// A database that needs no salvage, unless it is known to lack keys.
+    sound_database: Option<PathBuf>,
     #[serde(skip)]
     cluster_version: Option<MinorVersion>,
 }
@@ -84,16 +91,62 @@ pub async fn run(args: &SalvageArgs, printer: Printer) -> Result<u8, ShownError>
     }
     let etcd = args.etcd_binary.clone();
     let etcd = etcd.or_else(|| std::path::absolute(which::which("etcd").ok()?).ok());
+    let inputs = args.directories.iter().map(|path| LocalInput::open(path));
+    let inputs = inputs.collect::<Result<Vec<_>, _>>()?;
     let report = tokio::select! {
         biased;
         () = cli::system::hangup_signal() => return Err(ShownError::new(Kind::Interrupted, "stopped by SIGHUP: nothing was changed")),
-        report = cancel_on_interrupt(rebuild(args, etcd.as_deref(), printer)) => report?,
+        report = cancel_on_interrupt(rebuild(args, &inputs, etcd.as_deref(), printer)) => report,
     };
+    let report = report.map_err(|error| {
+        inputs
+            .iter()
+            .rfold(error, |error, input| input.named_in(error))
+    })?;
     match args.output {
         Format::Text => printer.text(&format_report(&report)),
         format => output::print_data(printer, format, &report)?,
     }
     let download = etcd::download_hint(report.cluster_version);
+    if let Some(backup) = &report.newer_backup {
+        let backup = quote(&backup.to_string_lossy());
+        let advice = |file: &str| {
+            format!(
+                "use that backup alone, unless the cluster was restored or created again after it was taken:\n  {}",
+                Plugin::Replace.line(&format!("salvage {backup} {file}"))
+            )
+        };
+        if report.snapshot.is_some() {
+            printer.warning(&format!(
+                "the snapshot lacks writes that {backup} has. To keep them, {}",
+                advice("NEW_FILE")
+            ));
+        } else if !report.needs_etcd {
+            return Err(ShownError::refused(format!(
+                "no snapshot was written, because it would lack writes that {backup} has"
+            ))
+            .with_hint(advice(&quote(&args.file.to_string_lossy())))
+            .with_hint("otherwise leave the backup out, or add `--accept-data-loss`"));
+        }
+    }
+    if let Some(database) = &report.sound_database {
+        let database = quote(&database.to_string_lossy());
+        let risk =
+            format!("{database} is sound, and a salvage can bring back its oldest deleted keys");
+        let check = Plugin::Health.line(&format!("db {database}"));
+        let advice = format!("use that file as it is. `{check}` says how to restore it");
+        if report.snapshot.is_some() {
+            printer.warning(&format!("{risk}. Unless it lacks keys, {advice}"));
+        } else if !report.needs_etcd {
+            return Err(
+                ShownError::refused(format!("no snapshot was written, because {risk}"))
+                    .with_hint(advice)
+                    .with_hint(
+                        "only if etcd has lost keys that nobody deleted, add `--accept-data-loss`",
+                    ),
+            );
+        }
+    }
     match (report.snapshot, report.needs_etcd) {
         (None, true) => Err(ShownError::refused("no snapshot was written, because there is no etcd in PATH to replay the log")
             .with_hint(download)
@@ -113,6 +166,7 @@ pub async fn run(args: &SalvageArgs, printer: Printer) -> Result<u8, ShownError>
 /// The list of keys to review is written in either case.
 async fn rebuild<'a>(
     args: &'a SalvageArgs,
+    inputs: &[LocalInput],
     etcd: Option<&Path>,
     printer: Printer,
 ) -> Result<Report<'a>, ShownError> {
@@ -124,7 +178,7 @@ async fn rebuild<'a>(
         .tempdir_in(parent);
     let scratch = scratch.map_err(cannot_write(parent))?;
     let draft = scratch.path().join("snapshot.db");
-    let mut salvage = read_files(args, etcd, printer).await?;
+    let mut salvage = read_files(args, inputs, etcd, printer).await?;
     let mut summary = salvage.summary();
     // A closure, because each draft updates the summary and can reveal a loss.
     let may_write = |summary: &Summary| !summary.loses_data() || args.accept_data_loss;
@@ -135,7 +189,20 @@ async fn rebuild<'a>(
             (salvage, summary) = write_draft(salvage, etcd, &draft, printer).await?;
         }
     }
+    let name_of = |path: &Path| {
+        let input = inputs.iter().find(|input| input.path() == path);
+        input.map_or(path, LocalInput::name).to_owned()
+    };
+    let omitted = summary
+        .omissions
+        .iter_mut()
+        .map(|omission| &mut omission.file);
+    for file in omitted.chain(&mut summary.assumed_backup) {
+        *file = name_of(Path::new(file.as_str())).display().to_string();
+    }
     let mut report = Report {
+        sound_database: salvage.sound_database_in_doubt().map(name_of),
+        newer_backup: salvage.newer_backup(&summary).map(name_of),
         schema: "kubectl-etcd/salvage-report/v1",
         summary,
         snapshot: None,
@@ -167,10 +234,11 @@ async fn rebuild<'a>(
 /// Reads the damaged files, and checks that `etcd` is recent enough if it must replay their log.
 async fn read_files(
     args: &SalvageArgs,
+    inputs: &[LocalInput],
     etcd: Option<&Path>,
     printer: Printer,
 ) -> Result<Salvage, ShownError> {
-    let paths = args.directories.clone();
+    let paths = Vec::from_iter(inputs.iter().map(|input| input.path().to_owned()));
     let replay = etcd.map_or(Replay::Impossible, |_| Replay::Possible);
     let options = Options {
         replay,

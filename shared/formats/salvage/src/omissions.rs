@@ -14,7 +14,7 @@ use crate::input::Inputs;
 use crate::lineage::logs_are_related;
 use crate::log::Log;
 use crate::salvage::Salvage;
-use crate::summary::Omission;
+use crate::summary::{Omission, Summary};
 
 /// The raft indexes that the cluster is known to have reached, each with the file that shows it.
 fn reached_indexes(inputs: &Inputs) -> impl Iterator<Item = (&Path, u64)> {
@@ -58,6 +58,38 @@ fn writes_after(log: &Log, applied: u64, best_log: &Log) -> impl Iterator<Item =
 }
 
 impl Salvage {
+    /// Returns a database that `db` calls sound, if older records outside its tree leave the result incomplete.
+    /// Those are usually deleted keys. They look the same as the lost start of a tree, so the user has to choose.
+    pub fn sound_database_in_doubt(&self) -> Option<&Path> {
+        let mut databases = self.inputs.authoritative_databases();
+        let doubted = databases.find(|db| {
+            let tree = &db.verified.tree;
+            db.is_sound && tree.root_start.is_none() && !tree.runs.is_empty()
+        });
+        doubted
+            .filter(|_| !self.plan.is_complete)
+            .map(|db| db.path.as_path())
+    }
+
+    /// Returns the sound backup with the highest revision, if it goes beyond the `result`. Without a
+    /// WAL, nothing shows whether it is newer or from before a restore, so only the user can prefer it.
+    pub fn newer_backup(&self, result: &Summary) -> Option<&Path> {
+        // Before the replay, each write can still add a revision.
+        let pending = if result.is_final {
+            0
+        } else {
+            result.replayed_writes
+        };
+        let revision = result.revision.saturating_add_unsigned(pending);
+        let backups = self
+            .inputs
+            .databases
+            .iter()
+            .filter(|db| db.is_backup() && db.is_sound);
+        let newest = backups.max_by_key(|db| db.verified.highest_revision)?;
+        (newest.verified.highest_revision > revision).then_some(newest.path.as_path())
+    }
+
     /// Returns how many logged writes a result at `revision` may lack, and the files that show a
     /// loss. Each file gets one reason, so a later check overwrites an earlier one.
     pub(crate) fn omissions(&self, revision: i64) -> (u64, Vec<Omission>) {

@@ -165,6 +165,18 @@ impl Recovery {
             {
                 Some(self.salvage_choices(mixed))
             }
+            (Some(Err(failed)), _)
+                if failed.id == RefusalId::NoSource && choices.snapshot.is_some() =>
+            {
+                let remedy = format!(
+                    "the snapshot does not complete the damaged files. Restore it alone, with the command below. To salvage instead: {}",
+                    failed.remedy
+                );
+                Some(self.with_restore_command(Refusal {
+                    remedy,
+                    ..failed.clone()
+                }))
+            }
             (Some(Err(salvage_refusal)), _) => Some(salvage_refusal.clone()),
             (None, Some(refusal))
                 if choices.snapshot.is_none()
@@ -180,8 +192,30 @@ impl Recovery {
                     .rerun_command("recover --dry-run --salvage", |flags| flags.salvage = false);
                 Some(Refusal { remedy, ..refusal }.with_commands([command]))
             }
+            (Some(Ok(salvage)), Some(refusal)) => {
+                Some(self.with_newer_backup(refusal, salvage, &salvage.summary()))
+            }
             (_, blocker) => blocker,
         }
+    }
+
+    /// Offers to restore `--snapshot` alone if it has writes that the salvage would lose.
+    fn with_newer_backup(&self, refusal: Refusal, salvage: &Salvage, summary: &Summary) -> Refusal {
+        if salvage.newer_backup(summary).is_none() {
+            return refusal;
+        }
+        let remedy = "the snapshot has a higher revision than the salvaged data. Restore it alone, unless the cluster was restored or created again after it was taken. In that case, add `--accept-data-loss`".to_owned();
+        self.with_restore_command(Refusal { remedy, ..refusal })
+    }
+
+    /// Adds the command that restores `--snapshot` without a salvage.
+    fn with_restore_command(&self, refusal: Refusal) -> Refusal {
+        let command = self.rerun_command("recover", |flags| {
+            flags.salvage = false;
+            flags.auth_was_off = false;
+            flags.accept_data_loss = false;
+        });
+        refusal.with_commands([command])
     }
 
     /// Offers each history, including those that only damaged files hold.
@@ -230,6 +264,7 @@ impl Recovery {
         }
         evidence.salvage = Some(facts_of(&salvage, &summary));
         if !accepts_data_loss && let Some(refusal) = evidence.lossy_salvage() {
+            let refusal = self.with_newer_backup(refusal, &salvage, &summary);
             let claims = self.with_member_names(summary).claims().join(" ");
             let sentence = format!("{}. {claims}", refusal.sentence);
             return refuse(Refusal {
