@@ -6,6 +6,7 @@
 
 mod event;
 mod files;
+mod forced;
 mod gate;
 mod generator;
 mod known;

@@ -44,6 +44,7 @@ fn describe(run: &Run, step @ (id, member): &(StepId, Option<String>)) -> Option
         Lock if !run.is_unfinished() => "undone",
         // A run ends as `Refused` only after the previous state was restored.
         Stop | Replay | Restore | Swap if run.outcome == Some(Outcome::Refused) => "undone",
+        Add | Recreate | Wait if run.outcome == Some(Outcome::ClosedIncomplete) => "undone",
         // The refusal itself says whether the leadership was moved back.
         MoveLeader if run.operation == Kind::MoveLeader && !is_done => "not completed",
         _ => "not undone",

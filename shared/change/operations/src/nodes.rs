@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use base::error::ShownError;
+use cluster::data::StoredData;
 use diagnosis::blockers::Candidate;
 use diagnosis::view::{ClusterView, MemberView, Target};
 use engine::target::ResolvedTarget;
@@ -83,6 +84,20 @@ pub async fn try_open(
     };
     let manager = manager.into();
     Ok(Some(ReachedNode { manager, machine }))
+}
+
+/// The files of a running member, if its node is reached.
+pub async fn files_of(
+    context: &Context,
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    may_use_pod: bool,
+) -> Option<StoredData> {
+    let resolved = resolve_member(member);
+    let request = open_request(context, view.observation, &resolved);
+    let node = try_open(context, &request, may_use_pod).await.ok()??;
+    let name = format!("the running cluster ({})", member.label());
+    node.manager.stored_data(&name).await.ok()?
 }
 
 /// Like [`try_open`] without a privileged pod, but refuses if the node is not reached.

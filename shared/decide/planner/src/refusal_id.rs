@@ -123,6 +123,9 @@ refusals! {
     HashUnknown "hash-unknown" override "--even-if-not-compared":
         "the data of the remaining members could not be compared",
         "The new member could copy the wrong data, and its copy could not be verified.";
+    LogDiffers "log-differs":
+        "a new member would get other data than the leader serves",
+        "A young cluster sends its log to a new member. After a crash, `--force-new-cluster` can drop writes from that log which the database keeps. The members would then serve different data.";
     Nospace "nospace":
         "a NOSPACE alarm prevents a helper pod, or the join of an RKE2 or k3s server",
         "Both need to write to etcd. Over ssh, any other member can be replaced during the alarm.";

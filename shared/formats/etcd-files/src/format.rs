@@ -6,7 +6,8 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::LazyLock;
 
 pub use crate::files::{
-    Files, find_files, is_raft_snapshot, snapshot_database_index, sorted_file_names,
+    Files, find_files, is_raft_snapshot, raft_snapshot_position, snapshot_database_index,
+    sorted_file_names,
 };
 pub use crate::layout::{
     BranchElement, BucketHeader, KeyValue, LeafElement, NO_FREELIST, PAGE_HEADER_BYTES, PageHeader,

@@ -3,9 +3,11 @@
 //! Compares etcd data wherever it is: on this machine, on a node or in a running member.
 
 mod input;
+mod members;
 mod running;
 mod stored;
 
 pub use input::LocalInput;
+pub use members::{LearnerData, Origin, compare_learner};
 pub use running::{RunningCluster, ServedData, split_node_path};
 pub use stored::StoredData;

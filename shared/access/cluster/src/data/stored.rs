@@ -9,7 +9,7 @@ use std::time::Duration;
 use base::error::ShownError;
 use diff_report::{Difference, Side};
 use etcd_files::contents::{
-    Contents, Depth, KeyGroups, KeyMeasure, Keys, Location, Outline, Overlap, Query,
+    Contents, Depth, KeyGroups, KeyMeasure, Keys, Location, LogGap, Outline, Overlap, Query,
 };
 use kube_objects::{Extract, Selection};
 use machine::Machine;
@@ -103,6 +103,10 @@ impl StoredData {
             |contents| contents.overlap(outline),
         )
         .await
+    }
+
+    pub async fn log_gap(&self) -> Result<Option<LogGap>, ShownError> {
+        self.ask(|| Query::LogGap, Contents::log_gap).await
     }
 
     /// Unlike a comparison, this fetches values.

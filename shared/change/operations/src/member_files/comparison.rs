@@ -352,16 +352,7 @@ impl Subject<'_> {
     }
 
     async fn files_of(&self, voter: &MemberView<'_>, may_use_pod: bool) -> Option<StoredData> {
-        let resolved = nodes::resolve_member(voter);
-        let request = nodes::open_request(self.context, self.view.observation, &resolved);
-
-        let node = nodes::try_open(self.context, &request, may_use_pod)
-            .await
-            .ok()??;
-        node.manager
-            .stored_data(&format!("{CLUSTER} ({})", voter.label()))
-            .await
-            .ok()?
+        nodes::files_of(self.context, &self.view, voter, may_use_pod).await
     }
 
     fn member(&self) -> Option<&MemberView<'_>> {

@@ -12,14 +12,17 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use base::retry::Retry;
 use base::shell::quote;
+use cluster::data::{LearnerData, Origin};
 use diagnosis::view::{ClusterView, majority_leader};
 use engine::journal::Event;
 use engine::{Failure, Step, StepId, StepText};
 use member_manager::NodeStep;
 use member_manager::view::{NodeView, RuntimeState};
+use planner::{Refusal, RefusalId};
 
 use super::Replacement;
-use super::publish::restart_if_stalled;
+use super::publish::{has_stored_snapshot, restart_if_stalled};
+use super::same_data::{Mismatch, compare_with_leader, not_compared, snapshot_files};
 use crate::member::state::{ProcessState, TargetState};
 use crate::replace::promote::request_promotion;
 use crate::steps::{ClusterOperation as _, MemberOperation as _};
@@ -224,7 +227,9 @@ impl Step<Replacement> for Wait {
         let mut commands = Vec::new();
         let mut effect = "Wait until the new member has started and received the data.".to_owned();
         if replacement.candidate().adds_learner() {
-            effect.push_str(" Then promote it to a voting member.");
+            effect.push_str(
+                " Then compare that data with the leader's, and promote it to a voting member.",
+            );
             // Send the promotion to the leader if it is a survivor, or else to the most advanced survivor.
             let mut survivors = state.survivors().into_iter();
             let leader = survivors.find(|peer| Some(peer.id()) == state.leader());
@@ -248,6 +253,7 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
     let mut promotion_error = None;
     let (mut has_warned, mut promotion) = (false, PromotionTiming::default());
     let mut quorum_wait = Retry::for_seconds(ELECTION_SECONDS);
+    let mut unread_wait = None;
     Box::pin(restart_if_stalled(replacement)).await?;
     loop {
         replacement.observe(/* with_hashes */ false).await?;
@@ -266,7 +272,11 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
             Some(_) if !promotion.is_due(&replacement.state) => {}
             // The leader rejects the promotion until the learner has caught up.
             Some(entry) if entry.is_started() && entry.is_learner => {
-                match request_promotion(replacement, entry.id).await {
+                let promoted = match Box::pin(check_learner(replacement, &mut unread_wait)).await {
+                    Ok(()) => request_promotion(replacement, entry.id).await,
+                    unfit => unfit,
+                };
+                match promoted {
                     Ok(()) => continue,
                     Err(Failure::Failed(error)) => promotion_error = Some(error),
                     Err(other) => return Err(other),
@@ -299,6 +309,57 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
         progress.set_message(wait_text);
         replacement.context.pause().await?;
     }
+}
+
+/// Succeeds if the learner has the leader's data. `Failure::Failed` means that this is not known yet. `unread_wait`
+/// limits the attempts on a learner that serves but cannot be read.
+async fn check_learner(
+    replacement: &mut Replacement,
+    unread_wait: &mut Option<Retry>,
+) -> Result<(), Failure> {
+    let (context, candidate) = (&replacement.context, replacement.candidate());
+    let origin = match replacement.node.stored_data(&candidate.target.name).await {
+        Ok(Some(files)) if has_stored_snapshot(&snapshot_files(&files).await) => Origin::Database,
+        _ => Origin::Unknown,
+    };
+    let mismatch = match compare_with_leader(context, &candidate, origin).await {
+        Ok(LearnerData::Same) => return Ok(()),
+        Ok(LearnerData::Behind) => return Err(Failure::failed("the learner has not caught up")),
+        Ok(LearnerData::Differs(what)) => Mismatch::Learner(what),
+        // A pod can be out of reach until its member votes, and a copy of the database cannot differ.
+        Err(_) if origin == Origin::Database => return Ok(()),
+        Err(_) if context.options.overrides(RefusalId::HashUnknown) => return Ok(()),
+        Err(error) => {
+            if replacement.state.target_answers()
+                && !unread_wait
+                    .get_or_insert_with(|| Retry::for_seconds(ELECTION_SECONDS))
+                    .next_attempt()
+            {
+                return engine::refuse(not_compared(&candidate, &error));
+            }
+            return Err(error.into());
+        }
+    };
+    let mut refusal = mismatch.refusal(
+        &candidate,
+        &context.options,
+        /* accept_data_loss */ false,
+    );
+    if replacement.is_rejoin {
+        // The recovery that this join belongs to holds the locks of every node.
+        refusal = Refusal::new(
+            refusal.id,
+            refusal.sentence,
+            "Abandon this run, and recover again.",
+        )
+        .with_commands([
+            context.options.abandon_command(&context.run().run),
+            context.options.command("recover --dry-run"),
+        ]);
+    } else {
+        replacement.mismatch = Some(mismatch);
+    }
+    engine::refuse(refusal)
 }
 
 /// Decides when a learner may get its vote. A voter that is down would halt a cluster of two.

@@ -10,6 +10,7 @@ pub mod promote;
 mod publish;
 mod report;
 mod rollback;
+mod same_data;
 pub mod start;
 #[cfg(test)]
 mod tests;

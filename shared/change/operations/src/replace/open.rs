@@ -26,6 +26,7 @@ use model::{ClusterId, MemberId, Observation};
 use planner::RefusalId;
 
 use super::Replacement;
+use super::same_data::check_leader_log;
 use crate::member::state::TargetState;
 use crate::replace::promote::Promotion;
 use crate::{Continuation, way_back};
@@ -51,26 +52,34 @@ pub enum Repair {
 
 impl Repair {
     /// Opens a promotion for a working learner, and a replacement for any other member. A learner is replaced
-    /// too if it is part of an unfinished replacement, or if the user insists.
-    pub async fn open(environment: Environment, name: &str) -> Result<Self, ShownError> {
+    /// too if its data differs, if it is part of an unfinished replacement, or if the user insists.
+    pub async fn open(mut environment: Environment, name: &str) -> Result<Self, ShownError> {
         let is_reopen = false;
-        let located = LocatedMember::locate(environment.clone(), name, is_reopen).await?;
+        let mut located = LocatedMember::locate(environment.clone(), name, is_reopen).await?;
         let view = ClusterView::new(&located.observation);
         let candidate = Candidate::new(view, located.resolved.target.clone());
         if located.unfinished.is_none()
             && !environment.options.overrides(RefusalId::TargetHealthy)
             && let Some(run) = Promotion::find_or_create_run(&candidate, name, &environment)?
         {
-            let promotion =
-                Promotion::new(environment, located.cluster, located.observation, run).await;
-            return Ok(Self::Promote(Box::new(promotion)));
+            let (cluster, observation) = (located.cluster, located.observation);
+            let promotion = Promotion::new(environment.clone(), cluster, observation, run).await;
+            let Some(difference) = promotion.difference_before_run().await else {
+                return Ok(Self::Promote(Box::new(promotion)));
+            };
+            environment.printer.warning(&format!(
+                "the learner {name} cannot be promoted, because its data differs: {difference}"
+            ));
+            let overridden = &mut environment.options.choices.overridden;
+            overridden.push(RefusalId::TargetHealthy);
+            located = LocatedMember::locate(environment.clone(), name, is_reopen).await?;
         }
         let replacement = Replacement::from_located(located, name, is_reopen).await?;
         let mut replacement = replacement
             .begin_anew_if_finished_elsewhere(environment, name)
             .await?;
         replacement.check_way_back().await;
-        replacement.state.compare_data(&replacement.context).await;
+        replacement.compare_data().await;
         if replacement.state.unfinished_run.is_none() {
             replacement.context.run_mut().old_id = replacement.state.id_to_remove();
         }
@@ -185,8 +194,22 @@ impl Replacement {
         if continuation == Continuation::Resume {
             replacement.check_way_back().await;
         }
-        replacement.state.compare_data(&replacement.context).await;
+        replacement.compare_data().await;
         Ok(replacement)
+    }
+
+    /// Compares the member's data with the cluster's, and the leader's log with its database.
+    async fn compare_data(&mut self) {
+        let before = self.state.clone();
+        let check_log = async {
+            // A member that has been added is compared itself.
+            if before.entry_is_successor() {
+                return None;
+            }
+            check_leader_log(&self.context, &before.candidate(&self.context.options)).await
+        };
+        ((), self.mismatch) =
+            tokio::join!(self.state.compare_data(&self.context), Box::pin(check_log));
     }
 
     /// Finds out whether a member that works has damaged files, and whether its successor could start.
@@ -257,6 +280,7 @@ impl Replacement {
             snapshot_stamp: stamp(Timestamp::now()),
             is_rejoin: false,
             api_server_status: None,
+            mismatch: None,
             context,
             node,
             state,

@@ -17,6 +17,7 @@ use model::MemberId;
 use planner::Refusal;
 
 use super::join::{Add, Recreate, Wait};
+use super::same_data::Mismatch;
 use super::verify::Verify;
 use crate::member::refusals;
 use crate::member::state::{TargetState, UnfinishedRun};
@@ -38,6 +39,8 @@ pub struct Replacement {
     pub(super) snapshot_stamp: String,
     /// The ids and names of the other members when this process began.
     pub(super) initial_others: Vec<(MemberId, String)>,
+    /// Why the new member would not have, or does not have, the cluster's data.
+    pub(super) mismatch: Option<Mismatch>,
     /// A sentence about the API server, set by the step `Verify`: `Ok` if it is ready, `Err` if not.
     pub(super) api_server_status: Option<Result<String, String>>,
 }
@@ -115,6 +118,9 @@ impl Operation for Replacement {
     }
 
     async fn undo_refused(&mut self) -> Result<Option<Outcome>, Failure> {
+        if matches!(self.mismatch, Some(Mismatch::Learner(_))) {
+            return self.discard_learner().await.map(Some);
+        }
         let is_restored = self.restore_after_refusal().await?;
         Ok(is_restored.then_some(Outcome::Refused))
     }
@@ -131,7 +137,12 @@ impl ClusterOperation for Replacement {
     }
 
     fn refusals(&self) -> Vec<Refusal> {
-        refusals::check(&self.state, &self.context.options)
+        let options = &self.context.options;
+        let mut all = refusals::check(&self.state, options);
+        if let Some(mismatch) = &self.mismatch {
+            mismatch.add_to(&mut all, &self.candidate(), options);
+        }
+        all
     }
 
     async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure> {

@@ -4,6 +4,8 @@
 
 use async_trait::async_trait;
 use base::error::ShownError;
+use base::shell::quote;
+use cluster::data::{LearnerData, Origin};
 use diagnosis::blockers::Candidate;
 use diagnosis::view::{ClusterView, MemberView, Target};
 use engine::journal::{Outcome, Run};
@@ -17,6 +19,7 @@ use model::{MemberId, Observation};
 use planner::{Refusal, RefusalId};
 use serde_json::json;
 
+use super::same_data::{compare_with_leader, not_compared};
 use super::verify::new_voter_error;
 use crate::steps::{ClusterOperation, Lock, Observe};
 
@@ -83,6 +86,17 @@ impl Promotion {
         let target = promotion.candidate().target;
         promotion.context.set_peers(&promotion.observation, &target);
         promotion
+    }
+
+    /// What differs in the learner's data, if that is known and no promotion has begun.
+    pub(crate) async fn difference_before_run(&self) -> Option<String> {
+        if self.context.has_begun() {
+            return None;
+        }
+        match compare_with_leader(&self.context, &self.candidate(), Origin::Unknown).await {
+            Ok(LearnerData::Differs(what)) => Some(what),
+            _ => None,
+        }
     }
 
     fn is_voter(&self) -> bool {
@@ -231,7 +245,7 @@ impl Step<Promotion> for Promote {
         let candidate = promotion.candidate();
         let arguments = format!("member promote {}", promotion.id);
         let effect = format!(
-            "Make {} a voting member. It keeps running with its data. This cannot be rolled back.",
+            "Compare the data of {} with the leader's, and make it a voting member. It keeps running with its data. This cannot be rolled back.",
             candidate.target.name
         );
         let commands = candidate.view.commands();
@@ -246,6 +260,27 @@ impl Step<Promotion> for Promote {
             // The response to an earlier attempt may have been lost.
             if promotion.is_voter() {
                 return Ok(None);
+            }
+            let (context, candidate) = (&promotion.context, promotion.candidate());
+            let name = &candidate.target.name;
+            match compare_with_leader(context, &candidate, Origin::Unknown).await {
+                Ok(LearnerData::Same) => {}
+                Ok(LearnerData::Behind) => {
+                    let message = format!("the learner {name} has not caught up with the leader");
+                    return Ok(Some(Failure::failed(message)));
+                }
+                Ok(LearnerData::Differs(what)) => {
+                    let sentence = format!("the data of the learner {name} differs: {what}");
+                    let replace = context.options.command(&format!("node {}", quote(name)));
+                    let refusal = Refusal::new(RefusalId::HashUnequal, sentence, "Replace it.");
+                    return engine::refuse(refusal.with_commands([replace]));
+                }
+                Err(_) if context.options.overrides(RefusalId::HashUnknown) => {}
+                Err(error) => {
+                    return Ok(Some(Failure::Refused(vec![not_compared(
+                        &candidate, &error,
+                    )])));
+                }
             }
             match request_promotion(promotion, promotion.id).await {
                 // `Ok(Some(_))` makes `poll` try again.
@@ -272,7 +307,7 @@ pub(crate) async fn request_promotion(
     Ok(client.member_promote(id).await.map(drop)?)
 }
 
-/// Compares the new voter's data. That is not possible earlier, because a learner serves no hash.
+/// Compares the hashes, which cover every value and the history. A learner serves none.
 struct Verify;
 
 #[async_trait(?Send)]

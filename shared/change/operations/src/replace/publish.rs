@@ -9,10 +9,10 @@
 use std::time::Duration;
 
 use engine::Failure;
-use etcd_files::contents::Location;
 use etcd_files::format::{is_raft_snapshot, snapshot_database_index};
 
 use super::Replacement;
+use super::same_data::snapshot_files;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Lets a member that did get its entry begin to serve.
@@ -70,10 +70,6 @@ async fn is_stalled(replacement: &Replacement) -> bool {
     let Ok(Some(files)) = node.stored_data(&state.target.name).await else {
         return false;
     };
-    let (Some(machine), Location::Member { snap_dir, .. }) = (&files.machine, &files.location)
-    else {
-        return false;
-    };
     let serves = async {
         let status = async || context.cluster.connect(endpoint).await?.status().await;
         while status()
@@ -84,8 +80,7 @@ async fn is_stalled(replacement: &Replacement) -> bool {
         }
     };
     let has_snapshot = async {
-        let snap_dir = snap_dir.to_string_lossy();
-        while !has_stored_snapshot(&machine.list(&snap_dir).await.unwrap_or_default()) {
+        while !has_stored_snapshot(&snapshot_files(&files).await) {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         tokio::time::sleep(SERVE_DELAY).await;
@@ -101,7 +96,7 @@ async fn is_stalled(replacement: &Replacement) -> bool {
 
 /// etcd saves the leader's database as `INDEX.snap.db`, then writes the raft snapshot and syncs its log, and
 /// only then renames that file to `db`. The rest of the work is in memory.
-fn has_stored_snapshot(names: &[String]) -> bool {
+pub(super) fn has_stored_snapshot(names: &[String]) -> bool {
     let is_in_transit =
         |name: &String| name.starts_with("tmp") || snapshot_database_index(name).is_some();
     names.iter().any(|name| is_raft_snapshot(name)) && !names.iter().any(is_in_transit)

@@ -7,14 +7,15 @@
 //! old member can be *restored* from that definition. Afterwards, the new one can only be *withdrawn*:
 //! stopped and removed.
 
-use engine::journal::Outcome;
+use engine::journal::{Event, Outcome};
 use engine::{Failure, StepId, refuse};
+use jiff::Timestamp;
 use model::ListSource;
 use planner::{Refusal, RefusalId};
 use recovery::gate::{Proof, Reading};
 
 use super::Replacement;
-use crate::steps::{ClusterOperation as _, MemberOperation as _, remove_member};
+use crate::steps::{ClusterOperation as _, MemberOperation as _, clear_removal, remove_member};
 
 impl Replacement {
     fn has_begun_step(&self, step: StepId) -> bool {
@@ -127,6 +128,29 @@ impl Replacement {
         Ok((outcome, sentence))
     }
 
+    /// Withdraws a learner whose data differs. It would serve that data to any client that asks, and its files
+    /// would later look like a history of their own.
+    pub(super) async fn discard_learner(&mut self) -> Result<Outcome, Failure> {
+        let outcome = self.withdraw_new_member().await?;
+        if outcome != Outcome::ClosedIncomplete {
+            return Ok(outcome);
+        }
+        // The old member's data has the run's own stamp.
+        while engine::stamp(Timestamp::now()) == self.context.run().stamp {
+            self.context.pause().await?;
+        }
+        let name = &self.state.target.name;
+        let clearance = clear_removal(name, Reading::Proved(Proof::NeverVoted))?;
+        let stamp = engine::stamp(Timestamp::now());
+        for (from, to) in self.node.set_aside(&stamp, &clearance).await? {
+            self.context.write_event(Event::SetAside { from, to })?;
+        }
+        self.context.warn(&format!(
+            "the learner {name} was stopped and removed, and its data was set aside"
+        ));
+        Ok(outcome)
+    }
+
     /// Stops and removes the new member. If it already votes, it stays: the outcome is `Obsolete`.
     async fn withdraw_new_member(&mut self) -> Result<Outcome, Failure> {
         if !self.state.observation.has_current_list() {
@@ -159,10 +183,8 @@ impl Replacement {
         self.node.stop().await?;
         // An interrupted rollback may have removed the entry already.
         if let Some(new_entry) = new_entry {
-            let clearance = crate::steps::clear_removal(
-                &self.state.target.name,
-                Reading::Proved(Proof::NeverVoted),
-            )?;
+            let clearance =
+                clear_removal(&self.state.target.name, Reading::Proved(Proof::NeverVoted))?;
             remove_member(self, new_entry.id, &clearance).await?;
         }
         Ok(Outcome::ClosedIncomplete)

@@ -2,7 +2,7 @@
 
 //! Writes the one-sentence summary at the top of a health report.
 
-use super::family::identity;
+use super::family::{identity, membership};
 use super::grouping::grouped_by_problem;
 use super::{ClusterView, outage};
 use crate::report::{Finding, Severity, Subject, Verdict};
@@ -81,6 +81,18 @@ fn degraded_summary(view: &ClusterView<'_>, findings: &[Finding]) -> String {
         let worst = findings.first().map_or_else(String::new, |finding| {
             match &finding.subject {
                 // The summary has no heading that says which member is meant.
+                Subject::Member { name, .. } if finding.id == membership::UNLISTED_ADDRESS.id => {
+                    format!("{name} is not a member of the running cluster")
+                }
+                Subject::Member { name, .. }
+                    if is_unlisted_and_down(view, name)
+                        && !finding.title.contains("this member") =>
+                {
+                    format!(
+                        "{name} is down and not in the member list: {}",
+                        finding.title
+                    )
+                }
                 Subject::Member { name, .. } => finding.title.replace("this member", name),
                 _ => finding.title.clone(),
             }
@@ -92,6 +104,11 @@ fn degraded_summary(view: &ClusterView<'_>, findings: &[Finding]) -> String {
         parts.join(" and "),
         tolerance.trim_start_matches("the cluster ")
     )
+}
+
+fn is_unlisted_and_down(view: &ClusterView<'_>, name: &str) -> bool {
+    let mut members = view.members.iter();
+    members.any(|member| member.label() == name && member.listed().is_none() && member.is_down())
 }
 
 /// States the shortfall of voters, and warns of members that may still accept writes.

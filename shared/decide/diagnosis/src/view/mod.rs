@@ -258,7 +258,7 @@ impl<'a> MemberView<'a> {
 
     /// Returns the name for `kubectl etcd-replace node`, or the id if the name is not unique. For an unlisted
     /// or unstarted member, falls back to its `--name`, its node's name, its address and its label.
-    pub(crate) fn cli_name(&self) -> String {
+    pub fn cli_name(&self) -> String {
         let observed = self.observed;
         if let Some(listed) = self.listed().filter(|l| l.is_started()) {
             // The label is `NAME@ID` if several members share the name.

@@ -18,6 +18,15 @@ pub(super) struct Log {
     /// In the order of their indexes, possibly with gaps.
     pub entries: Vec<Entry>,
     pub puts: Vec<LoggedPut>,
+    pub cuts: Vec<Cut>,
+}
+
+/// Entries that were replaced by others, and that would have changed something.
+#[derive(Debug)]
+pub(super) struct Cut {
+    /// The index of the first entry that was replaced.
+    pub at: u64,
+    pub effects: Vec<Effect>,
 }
 
 #[derive(Debug)]
@@ -163,7 +172,18 @@ impl Log {
     }
 
     fn discard_after(&mut self, index: u64, facts: &mut Facts) {
-        while self.entries.pop_if(|entry| entry.index > index).is_some() {}
+        let mut effects = Vec::new();
+        while let Some(entry) = self.entries.pop_if(|entry| entry.index > index) {
+            if !matches!(entry.effect, Effect::None) {
+                effects.push(entry.effect);
+            }
+        }
+        if !effects.is_empty() {
+            self.cuts.push(Cut {
+                at: index.saturating_add(1),
+                effects,
+            });
+        }
         while self.puts.pop_if(|put| put.index > index).is_some() {}
         while facts
             .member_changes
@@ -217,6 +237,11 @@ impl Log {
 
     pub fn after(&self, index: u64) -> &[Entry] {
         &self.entries[self.entries.partition_point(|entry| entry.index <= index)..]
+    }
+
+    pub fn grants(&self, lease: i64) -> bool {
+        let mut effects = self.entries.iter().map(|entry| &entry.effect);
+        effects.any(|effect| matches!(effect, Effect::GrantLease(granted) if *granted == lease))
     }
 
     /// The index of the first request to put this key and value.

@@ -37,6 +37,7 @@ pub enum Query {
     Outline(Depth),
     Overlap(Box<Outline>),
     KeyGroups,
+    LogGap,
     Keys(Option<Vec<u16>>, KeyMeasure),
 }
 

@@ -109,7 +109,11 @@ pub fn snapshot_database_index(name: &str) -> Option<u64> {
 
 /// Matches `<term>-<index>.snap`. The extension is not enough, because backups often use it too.
 pub fn is_raft_snapshot(name: &str) -> bool {
-    let numbers = name.strip_suffix(".snap");
-    let numbers = numbers.and_then(|numbers| numbers.split_once('-'));
-    numbers.is_some_and(|(term, index)| parse_hex(term).and(parse_hex(index)).is_some())
+    raft_snapshot_position(name).is_some()
+}
+
+/// Parses the term and the index in `<term>-<index>.snap`.
+pub fn raft_snapshot_position(name: &str) -> Option<(u64, u64)> {
+    let (term, index) = name.strip_suffix(".snap")?.split_once('-')?;
+    parse_hex(term).zip(parse_hex(index))
 }

@@ -12,5 +12,8 @@ mod snapshot_database;
 pub(crate) use inspect::inspect_member;
 pub use inspect::{InspectOptions, database_file_size, inspect};
 
-pub use layout::{Files, find_files, is_raft_snapshot, snapshot_database_index, sorted_file_names};
+pub use layout::{
+    Files, find_files, is_raft_snapshot, raft_snapshot_position, snapshot_database_index,
+    sorted_file_names,
+};
 pub use running::{Damage, StartCheck};

@@ -15,6 +15,7 @@ mod member;
 mod mutate;
 mod names;
 mod properties;
+mod rebuild;
 mod restored;
 mod salvaged;
 mod summary;

@@ -75,6 +75,7 @@ fn run(command: &str, paths: &[PathBuf]) -> Result<(), Box<dyn Error>> {
             match query {
                 Query::Outline(depth) => print(&contents.outline(depth)),
                 Query::Overlap(member) => print(&contents.overlap(&member)),
+                Query::LogGap => print(&contents.log_gap()),
                 Query::KeyGroups => print(&contents.key_groups()),
                 Query::Keys(groups, measure) => print(&contents.keys(groups.as_deref(), measure)),
             }
