@@ -64,6 +64,25 @@ pub struct ReplaceArgs {
     pub also_remove: Vec<String>,
 }
 
+/// The programs that a recovery needs if the nodes lack them.
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProgramArgs {
+    /// A Linux etcdutl binary on this machine, for nodes that have no restore tool
+    #[arg(long, value_name = "FILE", value_parser = existing_file, help_heading = "Recovery")]
+    pub etcdutl: Option<PathBuf>,
+    /// A Linux etcd binary of the cluster's version on this machine, if the node's own cannot be found
+    #[arg(long, value_name = "FILE", value_parser = existing_file, help_heading = "Recovery")]
+    pub etcd_binary: Option<PathBuf>,
+}
+
+/// Returns the absolute path of an existing file, because `resume` may be run in another directory.
+pub fn existing_file(text: &str) -> std::io::Result<PathBuf> {
+    match std::fs::metadata(text)?.is_file() {
+        true => std::path::absolute(text),
+        false => Err(std::io::Error::other("it is not a regular file")),
+    }
+}
+
 /// The flags that decide how far a command goes.
 #[derive(Args, Clone, Debug)]
 pub struct ModeArgs {
@@ -112,7 +131,7 @@ impl RunArgs {
         let absolute = |path: &PathBuf| std::path::absolute(path).unwrap_or_else(|_| path.clone());
         Ok(Options {
             choices: Choices {
-                overridden: self.overrides.0.clone(),
+                overridden: self.overrides.given.clone(),
                 snapshot_dir: self.snapshot_dir.as_ref().map(absolute),
                 snapshot_on_node: self.snapshot_on_node.clone(),
                 helper_binary: self.helper_binary.as_ref().map(absolute),
@@ -125,6 +144,7 @@ impl RunArgs {
             runs_dir: runs_directory()?,
             aside_dir: None,
             access_flags: self.access.to_flags(),
+            declared_overrides: self.overrides.declared.clone(),
         })
     }
 

@@ -41,16 +41,23 @@ fn help(id: RefusalId) -> Option<&'static str> {
     })
 }
 
-/// The refusals that the user has overridden. Each command declares its own [`flags`].
+/// Each command declares its own [`flags`].
 #[derive(Clone, Debug, Default)]
-pub struct Overrides(pub Vec<RefusalId>);
+pub struct Overrides {
+    pub given: Vec<RefusalId>,
+    pub declared: Vec<RefusalId>,
+}
 
 impl FromArgMatches for Overrides {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
-        let is_given =
-            |id: &RefusalId| matches!(matches.try_get_one::<bool>(id.as_str()), Ok(Some(true)));
-        let all = RefusalId::ALL.iter().copied();
-        Ok(Self(all.filter(is_given).collect()))
+        let mut overrides = Self::default();
+        for &id in RefusalId::ALL {
+            if let Ok(Some(&is_given)) = matches.try_get_one::<bool>(id.as_str()) {
+                overrides.declared.push(id);
+                overrides.given.extend(is_given.then_some(id));
+            }
+        }
+        Ok(overrides)
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
@@ -73,6 +80,23 @@ impl Args for Overrides {
 mod tests {
     use super::*;
 
+    #[test]
+    fn a_refusal_advises_only_an_override_of_the_running_command() {
+        let hints = |command: &str, id| {
+            let matches = crate::app::command().try_get_matches_from(["x", command]);
+            let overrides = Overrides::from_arg_matches(matches.unwrap().subcommand().unwrap().1);
+            let options = engine::Options {
+                declared_overrides: overrides.unwrap().declared,
+                ..engine::Options::default()
+            };
+            let refusal = planner::Refusal::new(id, "a fault", "Correct it.");
+            options.error_of(&refusal).hints().join(" ")
+        };
+        assert!(hints("recover", HashUnknown).contains("`--even-if-not-compared`"));
+        assert!(!hints("repair", HashUnknown).contains("--even-if"));
+        assert!(!hints("defrag", CertificateAddress).contains("--even-if"));
+    }
+
     /// `rollback` and `cleanup` need none, but earlier releases accepted them.
     #[test]
     fn each_override_flag_parses_to_its_refusal() {
@@ -85,7 +109,7 @@ mod tests {
                 let words = ["x", command, "n1", "--no-learner", "--wait=1s", flag];
                 let matches = crate::app::command().try_get_matches_from(words).unwrap();
                 let given = Overrides::from_arg_matches(matches.subcommand().unwrap().1);
-                assert_eq!(given.unwrap().0, [*id]);
+                assert_eq!(given.unwrap().given, [*id]);
             }
         }
     }

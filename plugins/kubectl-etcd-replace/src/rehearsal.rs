@@ -144,7 +144,11 @@ async fn run_operation(
     if setup.output == Format::Text {
         output::print_plan(setup.printer, &plan);
     }
-    output::print_refusals(setup.printer, &plan.summary.refusals);
+    output::print_refusals(
+        setup.printer,
+        &operation.context().options,
+        &plan.summary.refusals,
+    );
     if plan.is_refused() {
         return Err(exit::REFUSED);
     }

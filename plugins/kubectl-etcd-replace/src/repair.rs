@@ -212,6 +212,27 @@ impl Repair {
         Some((work, flags))
     }
 
+    /// The joins in `--rejoin` complete a recovery, so they need no consent that it did not need or has been given.
+    fn allow_joins_after(&mut self, recovery: &Work, report: &Report) {
+        let has_accepted_loss = matches!(
+            recovery,
+            Work::Keep(KeptData::Member {
+                accept_data_loss: true,
+                ..
+            })
+        );
+        for name in &self.answers.rejoin {
+            // A recovery joins its own members as learners on every release.
+            add_new(&mut self.answers.overridden, [RefusalId::VoterBesideOne]);
+            if has_accepted_loss && report.compared.contains_key(name) {
+                self.given_up.push(KeptData::Cluster {
+                    replaced: name.clone(),
+                    overrides: vec![RefusalId::MoreDataThanHere],
+                });
+            }
+        }
+    }
+
     /// Whether `--keep` has covered this member. A loss that its comparison did not show then is not covered.
     fn is_given_up(&self, data: &KeptData) -> bool {
         self.given_up.iter().any(|it| it.covers(data))
@@ -241,10 +262,14 @@ impl Repair {
         };
         let refused = Command::run(operation.clone(), flags);
         (self.refusals, self.is_join_optional) = (Vec::new(), false);
+        let flags = self.keep_reaching_nodes(&assessment.plan, flags)?;
         let began = Instant::now();
-        match self.perform(&work, flags).await {
+        match self.perform(&work, &flags).await {
             Ok(Performed::Done(report)) => {
                 self.presenter.finished(&report, began.elapsed());
+                if operation == Operation::CompareFiles {
+                    self.allow_joins_after(&work, &report);
+                }
                 self.reports.push(*report);
                 // A loss that shows only after a change was not part of the question.
                 if let Some(name) = self.answers.keep.take() {
@@ -284,7 +309,7 @@ impl Repair {
                 if self
                     .refusals
                     .iter()
-                    .any(|it| it.id == RefusalId::MoreDataThanHere)
+                    .any(|it| matches!(it.id, RefusalId::MoreDataThanHere | RefusalId::LogDiffers))
                 {
                     let (kind, remedy) = step_after(&self.refusals, refused);
                     self.replace_first_step(&mut assessment.plan, kind, remedy);
@@ -321,6 +346,32 @@ impl Repair {
         Ok(Next::Continue(Box::new(
             cancel_on_interrupt(self.assess()).await?,
         )))
+    }
+
+    /// Adds `--ssh` for each node that the plan would join, to this repair and to the `flags` of its next operation.
+    /// Such a node is found only through the others' settings, which a replacement rewrites.
+    fn keep_reaching_nodes(
+        &mut self,
+        plan: &Plan,
+        flags: &[String],
+    ) -> Result<Vec<String>, ShownError> {
+        let is_ssh = |flag: &String| flag.starts_with("--ssh ");
+        let (mut own, mut flags) = (
+            self.environment.options.access_flags.clone(),
+            flags.to_vec(),
+        );
+        // The first `--ssh` would override the destinations that are saved for the context.
+        if !own.iter().any(is_ssh) {
+            return Ok(flags);
+        }
+        for step in plan.steps.iter().chain(&self.dropped_steps) {
+            if let Some((Operation::Replace { .. }, needed)) = step.operation() {
+                add_new(&mut own, needed.iter().filter(|flag| is_ssh(flag)).cloned());
+            }
+        }
+        add_new(&mut flags, own.iter().filter(|flag| is_ssh(flag)).cloned());
+        self.environment = self.with_access(self.environment.clone(), &own)?;
+        Ok(flags)
     }
 
     fn has_changed_nothing(&self) -> bool {
@@ -427,6 +478,7 @@ impl Repair {
     /// The environment with the overrides that the operator has given.
     fn answered_environment(&self) -> Environment {
         let mut own = self.environment.clone();
+        own.options.aside_dir.clone_from(&self.answers.aside_dir);
         add_new(
             &mut own.options.choices.overridden,
             self.answers.overridden.iter().copied(),
@@ -452,7 +504,7 @@ impl Repair {
             work,
             own,
             run.as_ref(),
-            &self.answers.destroyed,
+            self.answers.for_recovery(),
             self.presenter,
         ))
         .await

@@ -2,6 +2,8 @@
 
 //! What is generated from data and command trees: one file per kind, listed in `pages.rs`.
 
+#[cfg(test)]
+mod advised_flags;
 mod catalogue;
 mod command;
 #[cfg(test)]

@@ -58,7 +58,7 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
     if let Some(refusal) =
         unfinished_run_refusal(&replacement)?.or_else(|| unhealthy_refusal(&replacement))
     {
-        show::print_refusals(printer, &[refusal]);
+        show::print_refusals(printer, &replacement.context.options, &[refusal]);
         return Ok(exit::REFUSED);
     }
     if let Some(directory) = earlier_aside_dir(&replacement)? {
@@ -88,7 +88,7 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
         {
             match replacement.node.check_leftover(leftover).await {
                 Err(NodeError::Refused(refusal)) => {
-                    show::print_refusals(printer, &[*refusal]);
+                    show::print_refusals(printer, &replacement.context.options, &[*refusal]);
                     return Ok(exit::REFUSED);
                 }
                 checked => checked?,

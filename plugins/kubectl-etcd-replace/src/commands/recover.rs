@@ -12,7 +12,7 @@ use engine::interrupt::cancel_on_interrupt;
 use operations::recover::{Choices, Recovery};
 use planner::RefusalId;
 
-use crate::args::{ModeArgs, RunArgs};
+use crate::args::{ModeArgs, ProgramArgs, RunArgs, existing_file};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -67,7 +67,7 @@ pub struct RecoverArgs {
     #[arg(long)]
     pub salvage: bool,
     /// State that etcd's authentication was off, if a salvage cannot read that from the files
-    #[arg(long, requires = "salvage")]
+    #[arg(long)]
     pub auth_was_off: bool,
     /// Continue although a member has newer data than the source, or a salvage is incomplete
     #[arg(long)]
@@ -78,22 +78,10 @@ pub struct RecoverArgs {
     /// Restore a --snapshot of another cluster, and give up this cluster's data as --overwrite does
     #[arg(long, requires = "snapshot", conflicts_with_all = ["source", "salvage"])]
     pub from_other_cluster: bool,
-    /// A Linux etcdutl binary on this machine, for nodes that have no restore tool
-    #[arg(long, value_name = "FILE", value_parser = existing_file)]
-    pub etcdutl: Option<PathBuf>,
-    /// A Linux etcd binary of the cluster's version on this machine, if the node's own cannot be found
-    #[arg(long, value_name = "FILE", value_parser = existing_file)]
-    pub etcd_binary: Option<PathBuf>,
+    #[command(flatten)]
+    pub programs: ProgramArgs,
     #[command(flatten)]
     pub run: RunArgs,
-}
-
-/// Returns the absolute path of an existing file, because `resume` may be run in another directory.
-pub fn existing_file(text: &str) -> std::io::Result<PathBuf> {
-    match std::fs::metadata(text)?.is_file() {
-        true => std::path::absolute(text),
-        false => Err(std::io::Error::other("it is not a regular file")),
-    }
 }
 
 /// Shows the plan, asks for confirmation and recovers the cluster.
@@ -108,8 +96,8 @@ pub async fn run(args: &RecoverArgs, printer: Printer) -> Result<u8, ShownError>
         accept_data_loss: args.accept_data_loss || overwrite,
         overwrite,
         from_other_cluster: args.from_other_cluster,
-        etcdutl: args.etcdutl.clone(),
-        etcd_binary: args.etcd_binary.clone(),
+        etcdutl: args.programs.etcdutl.clone(),
+        etcd_binary: args.programs.etcd_binary.clone(),
     };
     let environment = args.run.environment(printer)?;
     let mut recovery = cancel_on_interrupt(Recovery::open(environment, choices)).await?;

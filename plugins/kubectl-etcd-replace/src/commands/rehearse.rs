@@ -47,7 +47,7 @@ pub struct RehearseArgs {
     #[arg(long, conflicts_with_all = ["no_learner", "remove"], help_heading = "Rehearsal")]
     pub lost_quorum: bool,
     /// A Linux etcdutl binary on this machine, for an image that has none
-    #[arg(long, value_name = "FILE", requires = "lost_quorum", value_parser = super::recover::existing_file, help_heading = "Rehearsal")]
+    #[arg(long, value_name = "FILE", requires = "lost_quorum", value_parser = crate::args::existing_file, help_heading = "Rehearsal")]
     pub etcdutl: Option<PathBuf>,
     /// Keep the cluster at the end and say how to remove it
     #[arg(long, help_heading = "Rehearsal")]

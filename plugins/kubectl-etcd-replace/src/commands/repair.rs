@@ -41,7 +41,7 @@ pub async fn run(args: &RepairArgs, printer: Printer) -> Result<u8, ShownError> 
         ..RepairProgress::default()
     };
     let answers = Answers {
-        overridden: args.run.overrides.0.clone(),
+        overridden: args.run.overrides.given.clone(),
         ..args.answers.clone()
     };
     let mut repair = Repair::new(

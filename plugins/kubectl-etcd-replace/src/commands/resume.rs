@@ -7,7 +7,7 @@ use cli::output::Printer;
 use operations::Continuation;
 
 use super::unfinished;
-use crate::args::ReplaceArgs;
+use crate::args::{ProgramArgs, ReplaceArgs};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -34,6 +34,8 @@ pub struct ResumeArgs {
     #[arg(long, short = 'y', hide = true)]
     pub yes: bool,
     #[command(flatten)]
+    pub programs: ProgramArgs,
+    #[command(flatten)]
     pub replace: ReplaceArgs,
 }
 
@@ -44,6 +46,8 @@ pub async fn run(args: &ResumeArgs, printer: Printer) -> Result<u8, ShownError> 
         destroyed: &args.destroyed,
         accept_data_loss: args.accept_data_loss,
         auth_was_off: args.auth_was_off,
+        etcdutl: args.programs.etcdutl.as_deref(),
+        etcd_binary: args.programs.etcd_binary.as_deref(),
     };
     unfinished::continue_run(name, decisions, options, access, how, printer).await
 }

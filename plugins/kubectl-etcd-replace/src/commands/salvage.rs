@@ -26,7 +26,7 @@ use salvage::{
 };
 use serde::Serialize;
 
-use super::recover::existing_file;
+use crate::args::existing_file;
 use crate::exit;
 use crate::show::Format;
 

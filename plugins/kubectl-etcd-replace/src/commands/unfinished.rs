@@ -11,7 +11,7 @@ use engine::journal::{Run, is_in_use, load_runs};
 use engine::output::Format;
 use operations::{Continuation, Decisions, Unfinished};
 
-use crate::args::{environment, parse_access_flags};
+use crate::args::{ProgramArgs, environment, parse_access_flags};
 use crate::exit;
 use crate::repair::Repair;
 use crate::repair::answers::Answers;
@@ -53,14 +53,15 @@ pub async fn continue_run(
     if let (Ok(exit::DONE), Continuation::Resume, Some(progress)) =
         (&result, continuation, options.choices.repair.clone())
     {
-        let mut repair = Repair::new(
-            options,
-            &access,
-            progress,
-            Answers::default(),
-            Format::Text,
-            printer,
-        )?;
+        let answers = Answers {
+            auth_was_off: decisions.auth_was_off,
+            programs: ProgramArgs {
+                etcdutl: decisions.etcdutl.map(Into::into),
+                etcd_binary: decisions.etcd_binary.map(Into::into),
+            },
+            ..Answers::default()
+        };
+        let mut repair = Repair::new(options, &access, progress, answers, Format::Text, printer)?;
         return Box::pin(repair.run()).await;
     }
     let Some(advice) = run.and_then(|run| abandon_advice(&run.run, &options)) else {

@@ -6,8 +6,11 @@ use base::list::add_new;
 use base::shell::quote;
 use clap::Args;
 use diagnosis::report::Assessment;
+use operations::recover;
 use operations::repair::Work;
 use planner::{Action, Choice, KeptData, Operation, RefusalId};
+
+use crate::args::{ProgramArgs, node_directory};
 
 /// The overrides that `repair` takes. None of them lets it lose or mix data, because they apply to every member.
 pub const OVERRIDES: &[RefusalId] = &[
@@ -36,6 +39,14 @@ pub struct Answers {
     /// Declare that this member's machine will never start with its data again (repeatable)
     #[arg(long, value_name = "MEMBER", help_heading = HEADING)]
     pub destroyed: Vec<String>,
+    /// State that etcd's authentication was off, if a salvage cannot read that from the files
+    #[arg(long, help_heading = HEADING)]
+    pub auth_was_off: bool,
+    /// Move the old data of a replaced member to this directory on another disk of its node
+    #[arg(long, value_name = "DIRECTORY", value_parser = node_directory, help_heading = HEADING)]
+    pub aside_dir: Option<String>,
+    #[command(flatten)]
+    pub programs: ProgramArgs,
     #[arg(skip)]
     pub overridden: Vec<RefusalId>,
 }
@@ -46,28 +57,61 @@ impl Answers {
         add_new(&mut self.rejoin, other.rejoin.iter().cloned());
         add_new(&mut self.destroyed, other.destroyed.iter().cloned());
         add_new(&mut self.overridden, other.overridden.iter().copied());
+        self.auth_was_off |= other.auth_was_off;
+        self.aside_dir = other.aside_dir.clone().or(self.aside_dir.take());
+        if other.programs != ProgramArgs::default() {
+            self.programs = other.programs.clone();
+        }
+    }
+
+    /// The flags of `recover` that these answers stand for.
+    pub fn for_recovery(&self) -> recover::Choices {
+        recover::Choices {
+            destroyed: self.destroyed.clone(),
+            auth_was_off: self.auth_was_off,
+            etcdutl: self.programs.etcdutl.clone(),
+            etcd_binary: self.programs.etcd_binary.clone(),
+            ..recover::Choices::default()
+        }
     }
 
     /// The arguments of `kubectl etcd-replace`, quoted for a shell.
     pub fn arguments(&self) -> String {
+        // No `..` here, so that a new answer cannot be forgotten.
+        let Self {
+            keep,
+            rejoin,
+            destroyed,
+            auth_was_off,
+            aside_dir,
+            programs:
+                ProgramArgs {
+                    etcdutl,
+                    etcd_binary,
+                },
+            overridden,
+        } = self;
         let mut words = vec!["repair".to_owned()];
-        words.extend(self.keep.iter().map(|it| format!("--keep {}", quote(it))));
-        words.extend(
-            self.rejoin
-                .iter()
-                .map(|it| format!("--rejoin {}", quote(it))),
-        );
-        words.extend(
-            self.destroyed
-                .iter()
-                .map(|it| format!("--destroyed {}", quote(it))),
-        );
-        words.extend(
-            self.overridden
-                .iter()
-                .filter_map(|it| it.override_flag())
-                .map(str::to_owned),
-        );
+        for (flag, values) in [
+            ("--keep", keep.as_slice()),
+            ("--rejoin", rejoin),
+            ("--destroyed", destroyed),
+            ("--aside-dir", aside_dir.as_slice()),
+        ] {
+            words.extend(
+                values
+                    .iter()
+                    .map(|value| format!("{flag} {}", quote(value))),
+            );
+        }
+        for (flag, path) in [("--etcdutl", etcdutl), ("--etcd-binary", etcd_binary)] {
+            if let Some(path) = path {
+                words.push(format!("{flag} {}", quote(&path.to_string_lossy())));
+            }
+        }
+        words.extend(auth_was_off.then(|| "--auth-was-off".to_owned()));
+        let overrides = overridden.iter().filter_map(|id| id.override_flag());
+        words.extend(overrides.map(str::to_owned));
         words.join(" ")
     }
 
@@ -170,12 +214,18 @@ mod tests {
             keep: Some("it's a name".to_owned()),
             rejoin: vec!["n1".to_owned(), "n3".to_owned()],
             destroyed: vec!["n4".to_owned()],
+            auth_was_off: true,
+            aside_dir: Some("/mnt/old data".to_owned()),
+            programs: ProgramArgs {
+                etcdutl: Some(env!("CARGO").into()),
+                etcd_binary: Some(env!("CARGO").into()),
+            },
             overridden,
         };
         let words = shlex::split(&format!("x {}", answers.arguments())).unwrap();
         let matches = crate::app::command().try_get_matches_from(words).unwrap();
         let (_, matches) = matches.subcommand().unwrap();
-        let overridden = Overrides::from_arg_matches(matches).unwrap().0;
+        let overridden = Overrides::from_arg_matches(matches).unwrap().given;
         assert_eq!(
             Answers {
                 overridden,

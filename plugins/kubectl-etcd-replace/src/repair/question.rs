@@ -62,6 +62,7 @@ impl Repair {
         }
         add_further_choices(&mut choices, &outlook.choices);
 
+        let waiting = self.waiting_for_recovery(assessment);
         let overrides = open(&self.refusals)
             .map(|it| it.id)
             .filter(|id| OVERRIDES.contains(id));
@@ -100,6 +101,12 @@ impl Repair {
                     answers.add(&outlook.answers);
                     add_new(&mut access_flags, outlook.access_flags.iter().cloned());
                     choice.details.extend(outlook.details());
+                } else if !waiting.is_empty() {
+                    add_new(&mut answers.rejoin, waiting.iter().cloned());
+                    add_new(&mut access_flags, outlook.access_flags.iter().cloned());
+                    choice
+                        .details
+                        .push(format!("Also adds {} again.", waiting.join(", ")));
                 }
                 let mut options = self.environment.options.clone();
                 options.access_flags = access_flags;
@@ -110,6 +117,20 @@ impl Repair {
         let remedy = &mut assessment.plan.steps[0].remedy;
         (remedy.choices, remedy.comparison) = (choices, None);
         Ok(question)
+    }
+
+    /// The nodes that cannot join before a recovery. It joins only those that the members' files still list.
+    fn waiting_for_recovery(&self, assessment: &Assessment) -> Vec<String> {
+        let mut names = Vec::new();
+        if open(&self.refusals).any(|it| it.id == RefusalId::LogDiffers) {
+            for step in assessment.plan.steps.iter().chain(&self.dropped_steps) {
+                if let Some((Operation::Replace { member, .. }, _)) = step.operation() {
+                    add_new(&mut names, step.members.iter().chain([member]).cloned());
+                }
+            }
+        }
+        names.sort();
+        names
     }
 
     /// Compares the data of the decisions with which the plan begins. The first that turns out to be a choice of data
@@ -155,15 +176,20 @@ impl Repair {
                     .any(|it| Some(it.as_str()) == member);
                 plan.steps[..=position].rotate_right(1);
                 self.replace_first_step(plan, kind, completed);
+                let is_faulty = refusals.iter().any(|it| it.id == RefusalId::LogDiffers);
                 (self.refusals, self.is_join_optional) =
-                    (refusals, !is_about_data && !is_requested);
+                    (refusals, !is_about_data && !is_requested && !is_faulty);
                 break;
             }
             if is_about_data {
                 // A step that promised no comparison already says what to do.
                 let is_promised = step.remedy.comparison.is_some() || step.operation().is_some();
                 refusals.retain(|it| is_promised && it.id != RefusalId::HasQuorum);
-                engine::output::print_refusals(self.environment.printer, &refusals);
+                engine::output::print_refusals(
+                    self.environment.printer,
+                    &self.environment.options,
+                    &refusals,
+                );
                 break;
             }
         }
@@ -276,7 +302,7 @@ impl Repair {
         let mut refusals = match cancel_on_interrupt(Box::pin(data_choice::prepare(
             environment,
             member,
-            &self.answers.destroyed,
+            &self.answers.for_recovery(),
         )))
         .await
         {
@@ -343,8 +369,35 @@ fn add_further_choices(choices: &mut Vec<Choice>, further: &[Choice]) {
                 first.details.extend(choice.details.iter().skip(1).cloned());
             }
             Some(_) => choices.push(choice.clone()),
+            // The cluster can be kept only through a recovery, which gives up the same data.
+            None if !keeps_cluster(choice) => match choices
+                .iter_mut()
+                .find(|it| source_of(it) == source_of(choice))
+            {
+                Some(same) if choice.loses.is_some() => {
+                    let known = usize::from(same.loses.is_some());
+                    let mut details = std::mem::take(&mut same.details);
+                    details.extend(choice.details.iter().skip(known).cloned());
+                    *same = Choice {
+                        details,
+                        ..choice.clone()
+                    };
+                }
+                Some(_) => {}
+                None => choices.push(choice.clone()),
+            },
             None => {}
         }
+    }
+}
+
+/// The member from which the choice recovers the cluster.
+fn source_of(choice: &Choice) -> Option<String> {
+    match work_of(choice)? {
+        (Work::Keep(KeptData::Member { source, .. } | KeptData::Newest { source, .. }), _) => {
+            Some(source)
+        }
+        _ => None,
     }
 }
 
@@ -357,7 +410,7 @@ fn expects_loss(step: &Step) -> bool {
 }
 
 /// The member that the step offers to add again.
-fn rejoined_by(step: &Step) -> Option<String> {
+pub(super) fn rejoined_by(step: &Step) -> Option<String> {
     match step.operation()? {
         (Operation::Replace { member, .. }, _) if !step.remedy.choices.is_empty() => {
             Some(member.clone())

@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::Repair;
 use super::answers::Answers;
-use super::question::Question;
+use super::question::{Question, rejoined_by};
 use crate::exit;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -103,15 +103,29 @@ impl Repair {
 
     /// Ends where no step can run: because none is left, or because the next one needs the operator.
     pub(super) fn stop(&mut self, assessment: &Assessment) -> Result<u8, ShownError> {
+        // Two voters tolerate no failure, so a repair that has added one must not leave the next one out.
+        let is_halfway = !self.reports.is_empty()
+            && assessment.observation.listed().count() < 3
+            && assessment
+                .plan
+                .steps
+                .iter()
+                .any(|it| rejoined_by(it).is_some());
         let is_done = assessment.verdict <= Verdict::Warning
+            && !is_halfway
             && (self.refusals.is_empty() || self.is_join_optional)
             && assessment.observation.unfinished_runs.is_empty()
             && assessment.observation.unfinished_recovery().is_none();
         self.presenter.conclude(&self.reports);
+        if !self.has_changed_nothing() {
+            let listed = || assessment.observation.listed();
+            let rejoin = &mut self.answers.rejoin;
+            rejoin.retain(|name| listed().all(|(entry, _)| entry.name != *name));
+        }
         let unused = Answers {
-            overridden: Vec::new(),
-            destroyed: Vec::new(),
-            ..self.answers.clone()
+            keep: self.answers.keep.clone(),
+            rejoin: self.answers.rejoin.clone(),
+            ..Answers::default()
         };
         if unused != Answers::default() {
             let warning = format!(

@@ -108,7 +108,7 @@ impl Explain for EngineError {
             }
             Self::NoContext { .. } => "list the names with `docker context ls`",
             Self::SocketMissing { .. } => {
-                "check the engine with `systemctl status docker`, or select another one with `--host` or `--context`"
+                "check the engine with `systemctl status docker`, or select another one. The variable DOCKER_HOST sets the default"
             }
             Self::PermissionDenied { .. } => {
                 "run this command as root (`sudo`) or as a member of the socket's group (`sudo usermod -aG docker \"$USER\"`, then log in again)"
@@ -127,11 +127,9 @@ impl Explain for EngineError {
                 ));
             }
             Self::TlsHandshake { .. } => {
-                "pass `--tlscacert`, `--tlscert` and `--tlskey`, or set DOCKER_CERT_PATH to the directory with those files"
+                "set DOCKER_CERT_PATH to the directory with ca.pem, cert.pem and key.pem"
             }
-            Self::NotAnEngine { .. } => {
-                "if the engine uses TLS, add `--tlsverify` or set DOCKER_TLS_VERIFY=1"
-            }
+            Self::NotAnEngine { .. } => "if the engine uses TLS, set DOCKER_TLS_VERIFY=1",
             Self::NotFound { message } if message.contains("No such container") => {
                 "list the names with `docker ps --all` on that engine"
             }

@@ -142,8 +142,9 @@ pub async fn roll_back<O: Operation>(operation: &mut O, yes: bool) -> Result<u8,
 
 /// Prints the plan's refusals, and returns whether any of them blocks the operation.
 fn report_refusals(operation: &impl Operation, plan: &Plan) -> bool {
-    output::print_refusals(operation.context().printer, &plan.summary.refusals);
-    if plan.is_refused() && !advises_abandoning(operation.context(), &plan.summary.refusals) {
+    let context = operation.context();
+    output::print_refusals(context.printer, &context.options, &plan.summary.refusals);
+    if plan.is_refused() && !advises_abandoning(context, &plan.summary.refusals) {
         suggest_resume(operation, /* is_too_late */ false);
     }
     plan.is_refused()
@@ -239,7 +240,7 @@ impl Halt {
     pub fn print(self, context: &Context) -> u8 {
         match (self.failure, self.step) {
             (Failure::Refused(refusals), _) => {
-                output::print_refusals(context.printer, &refusals);
+                output::print_refusals(context.printer, &context.options, &refusals);
                 exit::REFUSED
             }
             (Failure::Failed(error) | Failure::LockLost(error), Some(step)) => {

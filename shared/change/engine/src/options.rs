@@ -5,6 +5,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use base::error::ShownError;
 use base::plugin::Plugin;
 use base::shell::quote;
 use member_manager::NodeRequest;
@@ -84,6 +85,8 @@ pub struct Options {
     pub aside_dir: Option<String>,
     /// The flags that say how to reach the cluster, such as `--ssh`, quoted for a shell.
     pub access_flags: Vec<String>,
+    /// The refusals for which the running command has a flag.
+    pub declared_overrides: Vec<RefusalId>,
 }
 
 impl Options {
@@ -102,6 +105,18 @@ impl Options {
             refusal.overridden = given.any(|flag| refusal.override_flag.as_deref() == Some(flag));
         }
         refusals
+    }
+
+    /// Names the refusal's override only if the running command accepts that flag.
+    pub fn error_of(&self, refusal: &Refusal) -> ShownError {
+        let mut declared = self.declared_overrides.iter().map(|id| id.override_flag());
+        let error = refusal.to_error();
+        match refusal.override_flag.as_deref() {
+            Some(flag) if refusal.choices.is_empty() && declared.any(|it| it == Some(flag)) => {
+                error.with_hint(format!("To continue anyway, add `{flag}`."))
+            }
+            _ => error,
+        }
     }
 
     /// How long a step may wait for a member.

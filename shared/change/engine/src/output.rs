@@ -13,7 +13,7 @@ use planner::Refusal;
 use serde::Serialize;
 
 use crate::journal::Outcome;
-use crate::{Plan, Report, Table};
+use crate::{Options, Plan, Report, Table};
 
 /// The values of `-o`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -46,7 +46,7 @@ pub fn print_data(
     Ok(())
 }
 
-pub fn print_refusals(printer: Printer, refusals: &[Refusal]) {
+pub fn print_refusals(printer: Printer, options: &Options, refusals: &[Refusal]) {
     for (index, refusal) in refusals.iter().enumerate() {
         if index > 0 {
             printer.note("");
@@ -54,7 +54,7 @@ pub fn print_refusals(printer: Printer, refusals: &[Refusal]) {
         let flag = refusal.override_flag.as_ref();
         match flag.filter(|_| refusal.overridden) {
             Some(flag) => printer.warning(&format!("overridden by {flag}: {}", refusal.sentence)),
-            None => printer.error(&refusal.to_error()),
+            None => printer.error(&options.error_of(refusal)),
         }
     }
 }

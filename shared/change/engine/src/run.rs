@@ -139,8 +139,9 @@ async fn after_failure<O: Operation>(operation: &mut O, mut failure: Failure) ->
         && let Err(undo_failure) = undo_and_finish(operation).await
     {
         // The failure to undo is returned instead of the refusal, so the refusal must be printed here.
-        output::print_refusals(operation.context().printer, refusals);
-        changes::print_before_refusal(operation.context());
+        let context = operation.context();
+        output::print_refusals(context.printer, &context.options, refusals);
+        changes::print_before_refusal(context);
         failure = undo_failure;
     }
     let context = operation.context_mut();

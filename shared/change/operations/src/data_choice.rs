@@ -11,26 +11,24 @@ use crate::recover::{Choices, Recovery};
 use crate::replace::Repair;
 
 /// Compares the data of `member` with the cluster's or, without one, that of all members. Returns the refusals of
-/// the operation that this leads to, one of which has the choices. Changes nothing.
+/// the operation that this leads to, one of which has the choices. `flags` are those of a recovery. Changes nothing.
 pub async fn prepare(
     environment: Environment,
     member: Option<&str>,
-    destroyed: &[String],
+    flags: &Choices,
 ) -> Result<Vec<Refusal>, ShownError> {
     let Some(member) = member else {
-        let flags = Choices {
-            destroyed: destroyed.to_vec(),
-            ..Choices::default()
-        };
-        let recovery = Box::pin(Recovery::open(environment.clone(), flags.clone())).await?;
-        let refusals = Box::pin(of_recovery(recovery, &flags)).await?;
+        let mut for_recovery = environment.clone();
+        for_recovery.options.aside_dir = None;
+        let recovery = Box::pin(Recovery::open(for_recovery, flags.clone())).await?;
+        let refusals = Box::pin(of_recovery(recovery, flags)).await?;
         return match refusals
             .iter()
             .flat_map(|refusal| &refusal.commands)
             .find_map(Command::operation)
         {
             Some(Operation::Replace { member, .. }) => {
-                Box::pin(prepare(environment, Some(member), destroyed)).await
+                Box::pin(prepare(environment, Some(member), flags)).await
             }
             _ => Ok(refusals),
         };

@@ -2,6 +2,8 @@
 
 //! Reopens an unfinished run (one execution of an operation) for the commands `resume` and `rollback`.
 
+use std::path::Path;
+
 use base::error::ShownError;
 use engine::command::Continuation;
 use engine::interrupt::cancel_on_interrupt;
@@ -35,6 +37,8 @@ pub struct Decisions<'a> {
     pub destroyed: &'a [String],
     pub accept_data_loss: bool,
     pub auth_was_off: bool,
+    pub etcdutl: Option<&'a Path>,
+    pub etcd_binary: Option<&'a Path>,
 }
 
 /// Opens and runs an operation of any type. The commands and the simulation each implement this.

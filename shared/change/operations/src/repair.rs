@@ -29,6 +29,18 @@ pub enum Work {
     RemoveDestroyed(String),
 }
 
+impl Work {
+    fn can_move_old_data(&self) -> bool {
+        matches!(
+            self,
+            Self::Planned(
+                Operation::Resume { .. } | Operation::Replace { .. } | Operation::Remove { .. }
+            ) | Self::Keep(KeptData::Cluster { .. })
+                | Self::Rejoin(_)
+        )
+    }
+}
+
 pub enum Performed {
     Done(Box<Report>),
     NothingToDo,
@@ -38,12 +50,12 @@ pub enum Performed {
     Declined,
 }
 
-/// `run` is the journal of the run that a `Resume` names. The operator has declared the `destroyed` machines gone.
+/// `run` is the journal of the run that a `Resume` names. `recovery` has the flags that the operator gave for one.
 pub async fn perform(
     work: &Work,
     mut environment: Environment,
     run: Option<&Run>,
-    destroyed: &[String],
+    recovery: Choices,
     presenter: Presenter,
 ) -> Result<Performed, ShownError> {
     let consent = match work {
@@ -51,17 +63,20 @@ pub async fn perform(
         _ => Consent::Needed,
     };
     let driver = Reviewed { presenter, consent };
-    let recovery = Choices {
-        destroyed: destroyed.to_vec(),
-        ..Choices::default()
-    };
+    if !work.can_move_old_data() {
+        environment.options.aside_dir = None;
+    }
     match work {
         Work::Planned(Operation::Resume { run: name }) => {
             let name = run.map_or(name.as_str(), Run::resume_name);
             let unfinished = Unfinished {
                 name,
                 run,
-                decisions: Decisions::default(),
+                decisions: Decisions {
+                    etcdutl: recovery.etcdutl.as_deref(),
+                    etcd_binary: recovery.etcd_binary.as_deref(),
+                    ..Decisions::default()
+                },
             };
             Box::pin(unfinished.reopen(environment, Continuation::Resume, driver)).await
         }

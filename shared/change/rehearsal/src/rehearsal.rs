@@ -148,8 +148,8 @@ impl Rehearsal {
                 ..Choices::default()
             },
             runs_dir: self.directory.join("runs"),
-            aside_dir: None,
             access_flags: self.settings.flags.clone(),
+            ..Options::default()
         };
         Environment {
             options,

@@ -133,15 +133,9 @@ impl Refusal {
     }
 
     pub fn to_error(&self) -> ShownError {
-        let error = ShownError::refused(format!("{} ({})", self.sentence, self.id))
+        ShownError::refused(format!("{} ({})", self.sentence, self.id))
             .with_hint(self.hint())
-            .with_id(self.id.as_str());
-        match &self.override_flag {
-            Some(flag) if self.choices.is_empty() => {
-                error.with_hint(format!("To continue anyway, add `{flag}`."))
-            }
-            _ => error,
-        }
+            .with_id(self.id.as_str())
     }
 
     /// Replaces the commands with alternatives. The most cautious one comes first.

@@ -92,7 +92,7 @@ impl Evidence {
             Refusal::new(
                 RefusalId::ClustersDiffer,
                 format!("{running} are running and may have a quorum, but the files of {forced} record their removal, as after --force-new-cluster"),
-                format!("keep {forced} stopped, and repair what `kubectl etcd-health` reports for {running}. To stop every member and recover the cluster instead, choose the data to keep with `--source NAME`"),
+                format!("keep {forced} stopped, and repair what `kubectl etcd-health` reports for {running}. To stop every member and recover the cluster instead, choose the data to keep with `recover --source NAME`"),
             )
         })
     }
@@ -160,7 +160,7 @@ impl Evidence {
             )
         }));
         let remedy = format!(
-            "start {down}{order}. The quorum then returns{assurance}. If etcd cannot start from that data, run this command with `--source NAME`"
+            "start {down}{order}. The quorum then returns{assurance}. If etcd cannot start from that data, run `recover --source NAME`"
         );
         Some(Refusal::new(RefusalId::MembersIntact, sentence, remedy))
     }
@@ -213,7 +213,7 @@ impl Evidence {
                 ),
                 None => (
                     "no member has a sound database or a log that can be replayed".to_owned(),
-                    "restore a backup with `--snapshot FILE`. If a member is still running, do not stop it before you have taken a snapshot of it. `kubectl etcd-health db DIRECTORY` shows what a damaged database still contains",
+                    "restore a backup with `recover --snapshot FILE`. If a member is still running, do not stop it before you have taken a snapshot of it. `kubectl etcd-health db DIRECTORY` shows what a damaged database still contains",
                 ),
             };
             return Some(Refusal::new(RefusalId::NoSource, sentence, remedy));
@@ -222,7 +222,7 @@ impl Evidence {
             return Some(Refusal::new(
                 RefusalId::NoSource,
                 "the members' databases differ",
-                "choose the data to keep with `--source NAME`. The files of the other members are set aside, not deleted. `kubectl etcd-health db DIRECTORY` shows what each one contains",
+                "choose the data to keep with `recover --source NAME`. The files of the other members are set aside, not deleted. `kubectl etcd-health db DIRECTORY` shows what each one contains",
             ));
         }
         if accepts_data_loss {

@@ -148,7 +148,7 @@ impl Explain for HelperPodError {
                 "{NO_POD}. Otherwise, name an image that the node can pull with `--helper-image IMAGE`. \
                  Any image works, even one without a shell."),
             Self::MissingPath { .. } => "Check on the node why the path is missing; a file system may not be \
-                 mounted. If etcd's data is permanently lost, or the path is that of `--aside-dir`, \
+                 mounted. If etcd's data is permanently lost, or the path is that of `node --aside-dir`, \
                  create an empty directory with mode 700.".to_owned(),
             Self::NotStarted { node, .. } => format!("{NO_POD}. To find out why the pod did not start, run:\n  kubectl describe node {node}"),
             Self::KubeletUnreachable { .. } | Self::NoResponse { .. } | Self::NotRemoved { .. } =>

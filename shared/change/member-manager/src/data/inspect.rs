@@ -304,7 +304,7 @@ fn command_obstacle(
 ) -> Obstacle {
     let why = node_helper::linux_error(errno);
     let remedy = if errno == ENOSPC {
-        "free some space. A replacement can also move the old data to another disk with `--aside-dir DIRECTORY`"
+        "free some space. A replacement can also move the old data to another disk with `node --aside-dir DIRECTORY`"
     } else {
         "fix that on the node first (`lsattr`, `mount`, `df`, the disk's health in `dmesg`)"
     };

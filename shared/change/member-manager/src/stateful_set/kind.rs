@@ -51,7 +51,7 @@ impl NodeKind for StatefulSet {
         }
         if let Some(path) = request.aside_dir {
             return Err(ShownError::usage(format!(
-                "`--aside-dir {path}` cannot be used for a StatefulSet"
+                "the old data of a StatefulSet cannot be moved to \"{path}\""
             ))
             .with_hint(
                 "omit it, and enlarge the volume claim if it has no room for the old data",

@@ -56,6 +56,12 @@ impl Recovery {
             record.step < engine::StepId::Start && record.prepared.is_none();
         record.choices.accept_data_loss |= decisions.accept_data_loss;
         record.choices.auth_was_off |= decisions.auth_was_off;
+        if let Some(path) = decisions.etcdutl {
+            record.choices.etcdutl = Some(path.to_owned());
+        }
+        if let Some(path) = decisions.etcd_binary {
+            record.choices.etcd_binary = Some(path.to_owned());
+        }
         reach_nodes_of(run, &mut environment);
         let mut context = environment.context(environment.cluster(), run.clone());
         // Opening the journal locks out any other process that runs this recovery. Do that first,

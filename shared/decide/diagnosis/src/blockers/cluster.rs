@@ -221,7 +221,7 @@ fn nospace_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
 }
 
 fn corrupt_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let remedy = "Replace that member first, or stop it and name it in `--also-remove`.";
+    let remedy = "Replace that member first, or stop it and name it in `node --also-remove`.";
     let id = RefusalId::CorruptSurvivor;
     alarm_refusal(candidate, AlarmKind::Corrupt, id, remedy)
 }

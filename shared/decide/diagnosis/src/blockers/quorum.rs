@@ -379,8 +379,9 @@ fn also_remove_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
     let mut remaining = candidate.remaining_members();
     let member = remaining.find(|m| candidate.is_named_in_also_remove(m))?;
     let name = member.label();
-    let sentence = format!("`--also-remove` names {name}, which may be running or hold newer data");
-    let remedy = "Use `--also-remove` only for members that are known to be down.";
+    let sentence =
+        format!("`node --also-remove` names {name}, which may be running or hold newer data");
+    let remedy = "Use `node --also-remove` only for members that are known to be down.";
     let refusal = Refusal::new(RefusalId::ChangeWouldBeRefused, sentence, remedy);
     Some(refusal.with_commands(candidate.health_command()))
 }
@@ -432,7 +433,7 @@ fn add_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
         for member in unhealthy().filter(|m| candidate.is_removable(m)) {
             let name = quote(&member.cli_name());
             remedy = remedy.then(format!(
-                "If {name} cannot start, add `--also-remove {name}` and replace it afterwards."
+                "If {name} cannot start, use `node --also-remove {name}` and replace it afterwards."
             ));
         }
     }

@@ -206,7 +206,7 @@ impl Candidate<'_> {
                     RefusalId::NodeUnreachable,
                     format!("the node of {name} is unreachable, so it is unknown whether that member is gone"),
                     "Reach the node with `--ssh USER@ADDRESS`, or state that its machine is \
-                     permanently gone with `--destroyed`.",
+                     permanently gone with `remove --destroyed`.",
                 )
                 .with_commands(self.view.remove_command(member)),
             ),

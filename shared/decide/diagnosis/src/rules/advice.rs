@@ -30,8 +30,8 @@ impl<'a> ClusterView<'a> {
                     "{NOT_YET}: its settings and its log do not show that it belonged to this cluster. \
                      Run `kubectl etcd-health db DIRECTORY` on its node to see what its files hold."
                 ))
-                .then("If it was a member, run the `node` command of etcd-replace with its name and \
-                       `--dry-run`. If it belongs to another cluster, keep its data, and leave its node \
+                .then("If it was a member, run `kubectl etcd-replace node NAME --dry-run`. \
+                       If it belongs to another cluster, keep its data, and leave its node \
                        out of the access flags.");
         }
         // An unreachable member may still be working, with two exceptions. If its node's kubelet depends on

@@ -25,7 +25,7 @@ pub(super) const SLOW_EARLIER: Rule = Rule {
     meaning: "The cause can only be measured while the member is slow.",
     need: Need::Attention,
     remedy: "Check what ran on the node at that time. If it recurs, keep a check running with \
-             `--watch`.",
+             `kubectl etcd-health --watch`.",
     reference: "docs/guides/slow.md",
 };
 

@@ -146,7 +146,7 @@ impl Ledger {
         });
         let names =
             base::terminal::printable(&Vec::from_iter(earlier.map(|it| it.item.name())).join(", "));
-        (!names.is_empty()).then(|| format!("Earlier runs set aside {names}, which the result does not take into account. If the members have since gone back to older data, name one with `--source`."))
+        (!names.is_empty()).then(|| format!("Earlier runs set aside {names}, which the result does not take into account. If the members have since gone back to older data, name one with `recover --source`."))
     }
 
     /// The worst result among the files of `member` that are set aside, for the journal.

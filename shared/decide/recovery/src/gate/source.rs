@@ -122,9 +122,9 @@ impl Evidence {
             .iter()
             .any(|it| it.live.is_some() && ahead.contains(&it.name))
         {
-            "if that member still responds, take a snapshot of it and use `--snapshot FILE`"
+            "if that member still responds, take a snapshot of it and use `recover --snapshot FILE`"
         } else {
-            "if you have a backup with that data, use `--snapshot FILE`"
+            "if you have a backup with that data, use `recover --snapshot FILE`"
         };
         Some(Refusal::new(
             RefusalId::NewerDataExists,
@@ -132,7 +132,7 @@ impl Evidence {
                 "there is data on {} that the source {negation} contain",
                 base::terminal::printable(&names)
             ),
-            format!("{advice}. To recover without that data, add `--accept-data-loss`"),
+            format!("{advice}. To recover without that data, use `recover --accept-data-loss`"),
         ))
     }
 
@@ -152,7 +152,7 @@ impl Evidence {
         } else {
             return None;
         };
-        let remedy = "if you have a backup, add `--snapshot FILE`, because a recent one and the log can give a complete result. To recover what was salvaged, add `--accept-data-loss`";
+        let remedy = "if you have a backup, add it with `recover --snapshot FILE`, because a recent one and the log can give a complete result. To recover what was salvaged, use `recover --accept-data-loss`";
         Some(Refusal::new(id, sentence, remedy))
     }
 }

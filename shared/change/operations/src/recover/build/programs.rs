@@ -357,7 +357,7 @@ async fn isolate(
                 "the replay cannot be isolated, because `unshare --net` fails on {} and the peers do not use TLS",
                 workspace.machine.name()
             ),
-            "install util-linux on that node, or restore a backup with `--snapshot FILE`",
+            "install util-linux on that node, or restore a backup with `recover --snapshot FILE`",
         ));
     }
     Ok(Program {

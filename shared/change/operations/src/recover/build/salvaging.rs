@@ -184,7 +184,7 @@ impl Recovery {
                     && !self.salvage_inputs(evidence).is_empty() =>
             {
                 let remedy = format!(
-                    "{}. To see what can be rebuilt from the damaged files, add `--salvage`",
+                    "{}. To see what can be rebuilt from the damaged files, use `recover --salvage`",
                     refusal.remedy
                 );
                 // `rerun_command` appends the user's flags. Clear `salvage`, so that it is printed only once.
@@ -204,7 +204,7 @@ impl Recovery {
         if salvage.newer_backup(summary).is_none() {
             return refusal;
         }
-        let remedy = "the snapshot has a higher revision than the salvaged data. Restore it alone, unless the cluster was restored or created again after it was taken. In that case, add `--accept-data-loss`".to_owned();
+        let remedy = "the snapshot has a higher revision than the salvaged data. Restore it alone, unless the cluster was restored or created again after it was taken. In that case, use `recover --accept-data-loss`".to_owned();
         self.with_restore_command(Refusal { remedy, ..refusal })
     }
 
@@ -352,17 +352,17 @@ fn refusal_of(error: SalvageError) -> Result<Refusal, ShownError> {
         SalvageError::DifferentClusters { .. } => Ok(Refusal::new(
             RefusalId::ClustersDiffer,
             "the files to salvage belong to different clusters, or record different histories",
-            "salvage the files of one member with `--source NAME`, and use only a snapshot of this cluster",
+            "salvage the files of one member with `recover --salvage --source NAME`, and use only a snapshot of this cluster",
         )),
         SalvageError::AuthUnreadable { was_on: false } => Ok(Refusal::new(
             RefusalId::NoSource,
             error.to_string(),
-            "if this cluster did not use `etcdctl auth enable`, add `--auth-was-off`. Otherwise, add a backup with `--snapshot FILE`",
+            "if this cluster did not use `etcdctl auth enable`, add `--auth-was-off`. Otherwise, add a backup with `recover --salvage --snapshot FILE`",
         )),
         SalvageError::AuthUnreadable { .. } | SalvageError::NoRecords => Ok(Refusal::new(
             RefusalId::NoSource,
             error.to_string(),
-            "add a backup with `--snapshot FILE`. Without `--salvage`, that backup is restored alone",
+            "add a backup with `recover --salvage --snapshot FILE`. Without `--salvage`, that backup is restored alone",
         )),
         SalvageError::NewerAuthData { .. } => Ok(Refusal::new(
             RefusalId::NoSource,

@@ -80,7 +80,7 @@ impl Recovery {
         };
         let choices = &self.record.choices;
         if choices.source.is_some() || choices.snapshot.is_some() {
-            let remedy = "to replace the data of a working cluster, add `--overwrite`. This dry run shows what that would undo";
+            let remedy = "to replace the data of a working cluster, use `recover --overwrite`. This dry run shows what that would undo";
             return Refusal::new(RefusalId::HasQuorum, sentence, remedy).with_commands([
                 self.rerun_command("recover --dry-run", |flags| flags.overwrite = true)
             ]);
@@ -120,7 +120,7 @@ impl Recovery {
             let command = replace(member);
             return Refusal::new(RefusalId::HasQuorum, sentence, remedy).with_commands([command]);
         }
-        let remedy = "repair single members as `kubectl etcd-health` advises. To restore a snapshot over a working cluster, add `--snapshot FILE --overwrite`";
+        let remedy = "repair single members as `kubectl etcd-health` advises. To restore a snapshot over a working cluster, use `recover --snapshot FILE --overwrite`";
         Refusal::new(RefusalId::HasQuorum, sentence, remedy)
             .with_commands([options.health_command()])
     }

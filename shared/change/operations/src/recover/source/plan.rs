@@ -274,7 +274,7 @@ impl Recovery {
         Some(Refusal::new(
             RefusalId::ClustersDiffer,
             format!("the snapshot belongs to another cluster, whose members are {names}"),
-            "use a snapshot of this cluster. To replace this cluster's data with that of the other, add `--from-other-cluster`",
+            "use a snapshot of this cluster. To replace this cluster's data with that of the other, use `recover --from-other-cluster`",
 ).with_commands([self.rerun_command("recover --dry-run", |flags| {
  (flags.from_other_cluster, flags.overwrite, flags.source, flags.salvage, flags.auth_was_off) = (true, true, None, false, false);
 })]))

@@ -66,7 +66,7 @@ fn check_page(member: &MemberView<'_>, rule: &Rule, probe: &Probe<HttpHealth>) -
     if page.reason.is_empty() {
         finding = finding.with_remedy(
             "The page can fail during an election or a short stall, so check again \
-                                 with `--sample 30s`.",
+                                 with `kubectl etcd-health --sample 30s`.",
         );
     }
     Some(finding.with_evidence(&page.url, format!("{} {reason}", page.status_code)))

@@ -184,7 +184,9 @@ fn slow_peers(
     let is_link_tested = super::links::are_tested(view, member);
     let next_step = match is_link_tested {
         true => "If the test of the links found a fault, it is a separate finding.",
-        false => "To test the network itself, check again with `--ssh USER@HOST --sample 5s`.",
+        false => {
+            "To test the network itself, check again with `kubectl etcd-health --ssh USER@HOST --sample 5s`."
+        }
     };
     for (labels, seconds) in trips {
         if seconds <= SLOW_ROUND_TRIP_SECONDS {

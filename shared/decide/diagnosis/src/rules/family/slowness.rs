@@ -42,7 +42,7 @@ const UNDETERMINED: Rule = Rule {
     authority: "etcd FAQ (100 ms)",
     meaning: "The cause was not measured, or cannot be seen from the node, such as a busy hypervisor.",
     need: Need::Attention,
-    remedy: "Measure for longer with `--sample 30s`.",
+    remedy: "Measure for longer with `kubectl etcd-health --sample 30s`.",
     reference: "docs/reference/slowness.md",
 };
 

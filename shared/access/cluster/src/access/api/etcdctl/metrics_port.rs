@@ -47,7 +47,7 @@ pub(super) async fn open(
     match tokio::time::timeout(limit, forward).await {
         Ok(Ok(stream)) => Ok((Box::new(stream), listener)),
         Ok(Err(KubeError::Answered { code: 403, .. })) => Err(
-            "the metrics need the permission for pods/portforward; `--rbac --via api-exec` prints the roles"
+            "the metrics need the permission for pods/portforward; `kubectl etcd-health --rbac --via api-exec` prints the roles"
                 .to_owned(),
         ),
         Ok(Err(error)) => Err(error.to_string()),
