@@ -41,7 +41,12 @@ pub fn only_a_kubeconfig() {
             "was not checked",
             "all members hold the same data",
         ];
-        user.expect(&advised_defrag(&user, "alarm-nospace"), 0, &phrases);
+        let refusal = user.run(&advised_defrag(&user, "alarm-nospace"));
+        refusal.assert_exit(3, &["(no-snapshot)"]);
+        let text = refusal.text();
+        let mut commands = lab::printed_commands(&text);
+        let anyway = commands.find(|line| line.ends_with("--even-if-no-snapshot"));
+        user.expect(&format!("{} --yes", anyway.unwrap()), 0, &phrases);
     });
     let after = names();
     // Events and leases expire by themselves.

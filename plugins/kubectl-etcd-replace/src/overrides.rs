@@ -12,7 +12,9 @@ pub fn flags(refusals: &[RefusalId]) -> Vec<Arg> {
         let flag = Arg::new(id.as_str()).long(id.override_flag()?.strip_prefix("--")?);
         let flag = flag.action(ArgAction::SetTrue).help(help(*id)?);
         // `node` and `resume` share the full list, but only a resumed `defrag` or `restart` can use these.
-        let flag = flag.hide(matches!(id, NoMemory | StartUnchecked) && refusals == RefusalId::ALL);
+        let flag = flag.hide(
+            matches!(id, NoMemory | NoSnapshot | StartUnchecked) && refusals == RefusalId::ALL,
+        );
         Some(flag.help_heading("Overrides (each for exactly one refusal)"))
     };
     refusals.iter().filter_map(flag).collect()
@@ -32,6 +34,7 @@ fn help(id: RefusalId) -> Option<&'static str> {
         UnsafeRemoval => "Remove the member although etcd 3.6.0 to 3.6.3 can panic at the next restart",
         NoRoom => "Continue although disk space is low for the new data",
         StartUnchecked => "Start a member although nothing shows that its data fits the cluster",
+        NoSnapshot => "Clear a NOSPACE alarm although no snapshot can be taken first",
         NoMemory => "Raise the quota although a member has too little memory for it",
         ReferringContainers => "Continue although other containers refer to this one",
         HeldByAService => "Continue although the container runs in the foreground and a service may manage it",

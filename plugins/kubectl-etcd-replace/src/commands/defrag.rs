@@ -21,7 +21,11 @@ Examples:
   # From cron: this changes nothing and exits with 0 if nothing is worth reclaiming
   kubectl etcd-replace defrag --yes --context prod";
 
-const OVERRIDES: &[RefusalId] = &[RefusalId::NoRoom, RefusalId::NoMemory];
+const OVERRIDES: &[RefusalId] = &[
+    RefusalId::NoRoom,
+    RefusalId::NoMemory,
+    RefusalId::NoSnapshot,
+];
 
 #[derive(Args)]
 #[command(after_help = EXAMPLES, args = crate::overrides::flags(OVERRIDES))]

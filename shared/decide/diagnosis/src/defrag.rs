@@ -9,7 +9,7 @@ use model::releases::{
     DEFRAG_CORRUPTS_DATA, DEFRAG_RACES_SNAPSHOT, INCONSISTENT_AFTER_DEFRAG_CRASH,
 };
 use model::{AlarmKind, Distribution};
-use planner::{Need, Refusal, RefusalId};
+use planner::{Choice, Command, Need, Refusal, RefusalId};
 
 use crate::blockers::{Candidate, quorum};
 use crate::rules::{is_fragmented, is_near_quota, is_quota_guessed, may_shrink, quota_bytes};
@@ -267,14 +267,33 @@ impl ClusterView<'_> {
         ))
     }
 
-    /// Refuses to rewrite the data of a sole voter. Call it only if no snapshot can be taken.
-    pub fn defrag_without_snapshot(&self) -> Option<Refusal> {
-        let refusal = Refusal::new(
-            RefusalId::SnapshotFailed,
-            "the only member has the only copy of the data, and the etcdctl in its pod cannot send a snapshot",
-            "Use ssh or a client certificate, or run the command on the node.",
-        );
-        let command = Plugin::Replace.line_with("defrag", &self.commands().ssh_flags());
-        (self.quorum.voters == 1).then(|| refusal.with_commands([command]))
+    /// Refuses to rewrite the data of a sole voter, or to discard old revisions during the alarm. Call it only if no
+    /// snapshot can be taken. `arguments` are those of the command, such as `defrag n1`.
+    pub fn defrag_without_snapshot(&self, arguments: &str) -> Option<Refusal> {
+        const BETTER_ACCESS: &str =
+            "Use ssh or a client certificate, or run the command on a node.";
+        let over_ssh =
+            Command::from(Plugin::Replace.line_with(arguments, &self.commands().ssh_flags()));
+        if self.quorum.voters == 1 {
+            let sentence = "the only member has the only copy of the data, and the etcdctl in its pod cannot send a snapshot";
+            return Some(
+                Refusal::new(RefusalId::SnapshotFailed, sentence, BETTER_ACCESS)
+                    .with_commands([over_ssh]),
+            );
+        }
+        if !self.has_nospace_alarm() {
+            return None;
+        }
+        let id = RefusalId::NoSnapshot;
+        let sentence = "clearing the NOSPACE alarm discards old revisions and rewrites every database, and the etcdctl in the pods cannot send a snapshot first";
+        let anyway = Command::consent(arguments, &self.observation.access.flags)
+            .overriding(id.override_flag()?);
+        Some(
+            Refusal::new(id, sentence, "Choose whether to take a snapshot.").with_choices([
+                Choice::new(BETTER_ACCESS, [over_ssh]),
+                Choice::new("Continue without a snapshot.", [anyway])
+                    .with_loss("the old revisions, from which deleted objects can be restored"),
+            ]),
+        )
     }
 }

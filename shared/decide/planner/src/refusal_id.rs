@@ -135,6 +135,9 @@ refusals! {
     SnapshotFailed "snapshot-failed":
         "the snapshot could not be saved",
         "Nothing is removed until a verified backup exists.";
+    NoSnapshot "no-snapshot" override "--even-if-no-snapshot":
+        "a NOSPACE alarm would be cleared without a snapshot",
+        "Clearing it discards the old revisions and rewrites every database, and the etcdctl in a pod cannot send a snapshot.";
     SnapshotDamaged "snapshot-damaged":
         "the snapshot failed verification",
         "The member that provided it also has a corrupt database.";

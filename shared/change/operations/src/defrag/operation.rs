@@ -412,7 +412,14 @@ impl ClusterOperation for Defrag {
             return blockers;
         }
         if self.uses_etcdctl() {
-            blockers.extend(view.defrag_without_snapshot());
+            let run = self.context.run();
+            let named = run.old_id.map(|id| format!(" {id}")).unwrap_or_default();
+            let refusal = view.defrag_without_snapshot(&format!("defrag{named}"));
+            // A run that has begun to change the databases is better finished.
+            let has_changed_data = run.furthest > Some(StepId::Analyze);
+            blockers.extend(
+                refusal.filter(|refusal| refusal.id != RefusalId::NoSnapshot || !has_changed_data),
+            );
         }
         blockers.extend(self.foreign_lock.as_ref().map(LockHolder::refusal));
         let snapshot = self.pending_snapshot_bytes();

@@ -87,10 +87,24 @@ fn a_defect_blocks_only_where_it_applies() {
 }
 
 #[test]
-fn the_only_copy_is_not_rewritten_without_a_snapshot() {
-    for (voters, is_refused) in [(1, true), (3, false)] {
-        let refusal = ClusterView::new(&cluster(voters)).defrag_without_snapshot();
-        assert_eq!(refusal.is_some(), is_refused);
+fn neither_the_only_copy_nor_old_revisions_are_risked_without_a_snapshot() {
+    for (voters, has_alarm, expected) in [
+        (1, false, Some(RefusalId::SnapshotFailed)),
+        (1, true, Some(RefusalId::SnapshotFailed)),
+        (3, false, None),
+        (3, true, Some(RefusalId::NoSnapshot)),
+    ] {
+        let mut observation = cluster(voters);
+        if has_alarm {
+            raise_alarm(&mut observation, AlarmKind::NoSpace);
+        }
+        let refusal = ClusterView::new(&observation).defrag_without_snapshot("defrag");
+        assert_eq!(refusal.as_ref().map(|refusal| refusal.id), expected);
+        let hint = refusal.map(|refusal| refusal.hint()).unwrap_or_default();
+        assert_eq!(
+            hint.contains("--even-if-no-snapshot"),
+            voters > 1 && has_alarm
+        );
     }
 }
 
