@@ -18,9 +18,9 @@ use crate::wait::{self, PATIENCE, at_once};
 
 const SHORT_ELECTIONS: &str = "sed -i -e /HEARTBEAT/d -e /ELECTION/d /etc/etcd/etcd.env; ";
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 enum Origin {
-    Founded,
+    Founded(EtcdRelease),
     Grown,
     Adapted(Sandboxes),
 }
@@ -52,12 +52,17 @@ pub struct ServiceLab {
 impl ServiceLab {
     /// Starts a healthy cluster with data, with one node for each style.
     pub fn up(name: &str, styles: &[Style]) -> Result<Self> {
-        Self::start(name, styles, "", Origin::Founded)
+        Self::start(name, styles, "", Origin::Founded(EtcdRelease::Sid))
     }
 
     /// Like [`Self::up`], with etcd's default timeouts on the nodes of [`Style::Etcdadm`].
     pub fn with_short_elections(name: &str, styles: &[Style]) -> Result<Self> {
-        Self::start(name, styles, SHORT_ELECTIONS, Origin::Founded)
+        Self::on_release(name, styles, EtcdRelease::Sid)
+    }
+
+    /// Like [`Self::with_short_elections`], with this release of etcd.
+    pub fn on_release(name: &str, styles: &[Style], release: EtcdRelease) -> Result<Self> {
+        Self::start(name, styles, SHORT_ELECTIONS, Origin::Founded(release))
     }
 
     /// Like [`Self::with_short_elections`], but all except the first member join as learners, as under kubeadm.
@@ -118,8 +123,8 @@ impl ServiceLab {
 
     fn start(name: &str, styles: &[Style], before_start: &str, origin: Origin) -> Result<Self> {
         ensure_tools()?;
-        let usual = match origin {
-            Origin::Founded => EtcdRelease::Sid,
+        let usual = match &origin {
+            Origin::Founded(release) => release.clone(),
             Origin::Grown | Origin::Adapted(_) => EtcdRelease::Trixie,
         };
         let binaries = EtcdBinaries::of(&EtcdRelease::given_or(usual))?;

@@ -168,7 +168,7 @@ pub(crate) async fn check_return(
             node_view.data.data_dir
         );
         let remedy = "Do not restart it. If its data was deleted or moved while it was running, \
-    save a snapshot, and replace the member with `--even-if-healthy`."
+    save a snapshot, and replace the member with `node --even-if-healthy`."
             .to_owned();
         return refuse(Refusal {
             remedy,

@@ -284,16 +284,24 @@ impl Restart {
         if let Failure::Refused(refusals) = &mut failure
             && let [refusal] = &mut refusals[..]
             && refusal.id == RefusalId::UnitNotUnderstood
-            && let Some(member) = view
-                .member_of(target)
-                .filter(|it| !is_running(&view, it) && view.start_safety(it).is_safe())
+            && let Some(member) = view.member_of(target).filter(|it| !is_running(&view, it))
+            && let safety = view.start_safety(member)
+            && (safety.is_safe() || safety.doubt() == Some(&planner::Doubt::DataNotCompared))
             && let Some(start) = member
                 .observed
                 .process
                 .as_ref()
                 .and_then(|it| view.commands().start_unit_command(it))
         {
-            "Its files fit the cluster. If the unit does not change them or etcd's flags, start it yourself.".clone_into(&mut refusal.remedy);
+            let finding = match safety.is_safe() {
+                true => "Its files fit the cluster.",
+                false => {
+                    "Its log fits the cluster, but its database was not compared. Do not start it if it was restored or copied."
+                }
+            };
+            refusal.remedy = format!(
+                "{finding} If the unit does not change its files or etcd's flags, start it yourself."
+            );
             refusal.commands = vec![start.into()];
         }
         failure
