@@ -584,6 +584,7 @@ fn every_refusal_has_its_test() {
     let tests = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests");
     let sources: String = [
         "etcd_replace",
+        "etcd_incidents",
         "etcd_kubeadm",
         "etcd_maintenance",
         "etcd_statefulsets",

@@ -57,7 +57,8 @@ impl Wrapper {
             exports_all: false,
             rejects_unset: false,
             variables: BTreeMap::from([("PATH".to_owned(), DEFAULT_PATH.to_owned())]),
-            exported: BTreeSet::new(),
+            // systemd exports it, so an assignment in the script needs no `export`.
+            exported: BTreeSet::from(["PATH".to_owned()]),
             pending: VecDeque::new(),
             files: Vec::new(),
         };

@@ -189,7 +189,7 @@ impl Recovery {
         }
         if let Some(unread) = newer_unread {
             lines.push(format!(
-                "{} is newer than any sound one. Unpack it and name it with `--snapshot` before you accept an older backup.",
+                "{} is newer than any sound one. Unpack it and name it with `recover --snapshot` before you accept an older backup.",
                 unread.location()
             ));
         }
