@@ -16,7 +16,10 @@ const WIPE_OTHERS: [Event; 2] = [Lose(1, Files::All), Lose(2, Files::All)];
 /// without the flag.
 fn forced(name: &str, release: EtcdRelease, afterwards: &[Event]) -> Site {
     let lab = ServiceLab::on_release(name, &[Style::Etcdadm; 3], release).unwrap();
-    let mut site = Site::on(lab, &[Write, Write]);
+    crash_and_force(Site::on(lab, &[Write, Write]), afterwards)
+}
+
+fn crash_and_force(mut site: Site, afterwards: &[Event]) -> Site {
     for node in NODES {
         site.shell(node, "systemctl kill -s STOP etcd");
     }
@@ -75,6 +78,22 @@ fn on_etcd_3_5_30() {
     let site = forced("forced-new", EtcdRelease::Sid, &WIPE_OTHERS);
     let text = site.user.expect_replace("node n2 --dry-run", 4, &[]);
     assert_lacks(&text, "log-differs");
+    assert_one_answer(site);
+}
+
+/// No key shows the difference, so only the leader's files can.
+#[test]
+fn a_revoked_lease_does_not_return() {
+    let lab = ServiceLab::on_release("forced-lease", &[Style::Etcdadm; 3], EtcdRelease::Trixie);
+    let site = Site::on(lab.unwrap(), &[Write]);
+    let granted = site.etcdctl(&["lease", "grant", "3600"]);
+    site.etcdctl(&["lease", "revoke", granted.split(' ').nth(1).unwrap()]);
+    let site = crash_and_force(site, &WIPE_OTHERS);
+    site.user.expect_replace(
+        "node n2 --even-if-unsafe-learner --yes",
+        3,
+        &["(log-differs)"],
+    );
     assert_one_answer(site);
 }
 

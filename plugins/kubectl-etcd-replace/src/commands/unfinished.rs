@@ -110,13 +110,14 @@ fn flags_of(
     if let Some(run) = run {
         options.choices = options.choices.merge_with_earlier(run.choices.clone());
         options.aside_dir = options.aside_dir.or(run.aside_dir.clone());
+        // The journal stores no password, so a login alone does not replace the way to the cluster.
+        let (user, password) = (access.etcd.user.take(), access.etcd.password.take());
         if !access.any_given() {
-            // The journal stores no password.
-            let password = access.etcd.password.take();
             access = stored_access_flags(run)?;
-            access.etcd.password = password;
-            options.access_flags = access.to_flags();
         }
+        access.etcd.user = user.or(access.etcd.user);
+        access.etcd.password = password;
+        options.access_flags = access.to_flags();
     }
     Ok((options, access))
 }
@@ -185,4 +186,14 @@ fn stored_access_flags(run: &Run) -> Result<AccessArgs, ShownError> {
         .caused_by(error)
         .with_hint("pass them again on the command line")
     })
+}
+
+#[test]
+fn a_login_is_added_to_the_stored_flags() {
+    let mut run = Run::new(engine::Kind::Undelete, "undelete");
+    run.access_flags = vec!["--ssh n1".to_owned(), "--user old".to_owned()];
+    let given = parse_access_flags(&["--user root:secret".to_owned()]).unwrap();
+    let (options, access) = flags_of(Some(&run), engine::Options::default(), given).unwrap();
+    assert_eq!(options.access_flags, ["--user root", "--ssh n1"]);
+    assert_eq!(access.etcd.user.as_deref(), Some("root:secret"));
 }

@@ -165,11 +165,12 @@ impl Recovery {
 
     /// `left_out` names the old members that did not join.
     fn next_steps(&self, members: &[&str], left_out: &[&str], loss: &Loss) -> Vec<String> {
+        // `repair` prints these after its later steps, so they must stay true when a member has joined since.
         let mut next = Vec::new();
         if !left_out.is_empty() {
             next.push(format!(
-                "These are no longer members and must not start with their old data: {}. To join one \
-                 of them again, or a new machine that has its etcd definition and certificates:\n  {}",
+                "The recovery left out these, which must not start with their old data: {}. To join one \
+                 that is still out, or a new machine that has its etcd definition and certificates:\n  {}",
                 left_out.join(", "),
                 self.context.options.join_command_template()
             ));
@@ -179,7 +180,7 @@ impl Recovery {
         }
         if members.len() < 3 {
             next.push(
-                "The cluster cannot tolerate a failure until it has three members.".to_owned(),
+                "With fewer than three members, the cluster cannot tolerate a failure.".to_owned(),
             );
         }
         let remaining = self

@@ -139,7 +139,10 @@ pub(super) async fn check_leader_log(
     if snapshot_files(&files).await.iter().any(sends_database) {
         return None;
     }
-    Some(Mismatch::LeaderLog(files.log_gap().await.ok()??))
+    let gap = files.log_gap().await.ok()??;
+    // The second voter has passed this check, and our own lock has made the log inexact since.
+    let is_settled = gap == LogGap::Possible && candidate.survivors().count() > 1;
+    (!is_settled).then_some(Mismatch::LeaderLog(gap))
 }
 
 /// The names in a member's `snap` directory. It is empty if they cannot be read.

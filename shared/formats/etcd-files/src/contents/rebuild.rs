@@ -54,7 +54,12 @@ impl Contents {
                 {
                     return Some(LogGap::Proved);
                 }
-                Effect::Auth => is_exact = false,
+                Effect::RevokeLease(lease)
+                    if !self.stored.leases.contains(lease) && replay.leases.contains(lease) =>
+                {
+                    return Some(LogGap::Proved);
+                }
+                Effect::Auth | Effect::Alarm => is_exact = false,
                 _ => {}
             }
         }

@@ -21,6 +21,8 @@ pub(super) struct Replay {
     /// Whether an alarm or authentication may have made etcd reject a request.
     pub is_restricted: bool,
     pub has_auth_change: bool,
+    /// The leases that are granted and not revoked.
+    pub leases: BTreeSet<i64>,
     keys: BTreeMap<Vec<u8>, Key>,
     keys_by_lease: BTreeMap<i64, BTreeSet<Vec<u8>>>,
     position: (i64, u32),
@@ -51,14 +53,14 @@ impl Replay {
         commit_index: u64,
     ) -> Self {
         self.load(base, entries);
-        let mut leases = base.leases.clone();
+        self.leases.extend(&base.leases);
         (self.position, self.committed_revision) = ((revision.saturating_add(1), 0), revision);
         for entry in entries {
             match &entry.effect {
                 Effect::None => {}
                 Effect::Alarm => self.is_restricted = true,
                 Effect::Auth => self.has_auth_change = true,
-                Effect::GrantLease(lease) => drop(leases.insert(*lease)),
+                Effect::GrantLease(lease) => drop(self.leases.insert(*lease)),
                 Effect::Write(bytes) => {
                     let mut writes = Vec::new();
                     self.choose_writes(
@@ -67,13 +69,13 @@ impl Replay {
                     );
                     let mut puts = writes.iter().flat_map(|write| &write.put);
                     if self.has_guessed
-                        || puts.all(|put| put.lease == 0 || leases.contains(&put.lease))
+                        || puts.all(|put| put.lease == 0 || self.leases.contains(&put.lease))
                     {
                         writes.into_iter().for_each(|write| self.apply(write));
                     }
                 }
                 Effect::RevokeLease(lease) => {
-                    leases.remove(lease);
+                    self.leases.remove(lease);
                     for name in self.keys_by_lease.remove(lease).unwrap_or_default() {
                         if self
                             .keys

@@ -3,7 +3,7 @@
 //! Whether a log leads to the database beside it, after `--force-new-cluster` has cut its end.
 
 use etcd_files::contents::{Contents, Location, LogGap};
-use etcd_files::format::messages::{AuthChange, Delete, Put, RaftRequest};
+use etcd_files::format::messages::{AuthChange, Delete, Grant, Put, RaftRequest, Revocation};
 use etcd_files::format::{ConfChange, ENTRY_CONF_CHANGE, FullEntry, RecordKind, encode_frame};
 use prost::Message as _;
 
@@ -14,9 +14,11 @@ enum Request {
     Set(&'static str),
     Remove(&'static str),
     EnableAuth,
+    GrantLease,
+    RevokeLease,
     ForcedRemoval,
 }
-use Request::{EnableAuth, ForcedRemoval, Remove, Set};
+use Request::{EnableAuth, ForcedRemoval, GrantLease, Remove, RevokeLease, Set};
 
 fn entry(index: u64, request: Request) -> FullEntry {
     let mut data = RaftRequest::default();
@@ -35,6 +37,13 @@ fn entry(index: u64, request: Request) -> FullEntry {
             }));
         }
         EnableAuth => data.auth = Some(AuthChange::Enable(())),
+        GrantLease => {
+            data.grant = Some(Grant {
+                ttl_seconds: 60,
+                lease: 7,
+            });
+        }
+        RevokeLease => data.revocation = Some(Revocation { lease: 7 }),
         ForcedRemoval => {}
     }
     let removal = ConfChange {
@@ -77,7 +86,9 @@ fn gap(log: &[(u64, Request)], stored: &[Request]) -> Option<LogGap> {
     }
     let applied = log.last().unwrap().0.to_be_bytes().to_vec();
     let meta = vec![(b"consistent_index".to_vec(), applied)];
-    let database = writer::database(&[("key", records), ("meta", meta)]);
+    let has_lease = matches!(stored.last(), Some(GrantLease));
+    let leases = Vec::from_iter(has_lease.then(|| (7_i64.to_be_bytes().to_vec(), vec![8, 7])));
+    let database = writer::database(&[("key", records), ("lease", leases), ("meta", meta)]);
 
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
@@ -98,6 +109,18 @@ fn a_cut_write_matters_only_if_the_database_has_it() {
         assert_eq!(with_it, Some(LogGap::Proved));
         assert_eq!(gap(&log, &[Set("a"), Set("c")]), None);
     }
+}
+
+#[test]
+fn a_cut_revocation_matters_only_if_the_database_has_lost_the_lease() {
+    let log = [
+        (1, Set("a")),
+        (2, GrantLease),
+        (3, RevokeLease),
+        (3, ForcedRemoval),
+    ];
+    assert_eq!(gap(&log, &[Set("a")]), Some(LogGap::Proved));
+    assert_eq!(gap(&log, &[Set("a"), GrantLease]), None);
 }
 
 #[test]
