@@ -199,7 +199,8 @@ async fn storage(observation: &Observation, file: &Backup) -> Option<Storage> {
     )
 }
 
-#[cfg(all(test, unix))]
+#[cfg(test)]
+#[cfg(unix)]
 mod tests {
     use std::time::{Duration, SystemTime};
 

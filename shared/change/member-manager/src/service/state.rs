@@ -23,7 +23,7 @@ const PRIVATE_DIRECTORIES: [&str; 4] = ["/run/", "/var/run/", "/tmp/", "/var/tmp
 /// The program that a unit runs, with its settings.
 #[derive(Clone)]
 pub(super) enum Program {
-    Etcd(EtcdService),
+    Etcd(Box<EtcdService>),
     /// An RKE2 or k3s server, which configures and runs etcd.
     Rancher(RancherServer),
 }
@@ -129,7 +129,7 @@ impl ServiceManager {
                 let located = super::dynamic_user::locate(machine, &unit, &mut paths).await;
                 located.map_err(refuse)?;
             }
-            (etcd.config.clone(), paths, Program::Etcd(etcd))
+            (etcd.config.clone(), paths, Program::Etcd(Box::new(etcd)))
         };
         if !paths.data_dir.starts_with('/') {
             let problem = "is not an absolute path";
