@@ -7,7 +7,6 @@ use std::time::Duration;
 use base::error::ShownError;
 use base::wrap::TextWidth;
 use clap::ValueEnum;
-use cli::invocation::with_invoked_names;
 use cli::output::{Printer, Style};
 use planner::Refusal;
 use serde::Serialize;
@@ -81,7 +80,11 @@ pub fn print_plan(printer: Printer, plan: &Plan) {
             .map(|difference| difference.loss_lines().join("\n") + "\n"),
     );
     for note in &summary.notes {
-        lines.push(format!("Note: {}\n", wrap(printer, note, "Note: ".len())));
+        // Wrapping would break the commands in such a note.
+        lines.push(match printer.fits_lines() {
+            true => format!("Note: {note}\n"),
+            false => format!("Note: {}\n", wrap(printer, note, "Note: ".len())),
+        });
     }
     for (number, step) in (1..).zip(&plan.steps) {
         let effect = match step.is_done {
@@ -101,7 +104,7 @@ pub fn print_plan(printer: Printer, plan: &Plan) {
             }
         }
     }
-    printer.data(&with_invoked_names(lines.join("\n").trim_end()));
+    printer.data(&printer.fit(lines.join("\n").trim_end()));
 }
 
 pub fn print_report(

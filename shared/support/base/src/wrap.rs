@@ -31,6 +31,93 @@ impl TextWidth {
             .flat_map(|line| wrap_line(line, max_width))
             .collect()
     }
+
+    /// Breaks the long lines of a finished text. A line that begins with `$ ` stays one command.
+    pub fn fit(self, text: &str) -> String {
+        let Some(columns) = self.0 else {
+            return text.to_owned();
+        };
+        Vec::from_iter(text.split('\n').map(|line| fit_line(line, columns))).join("\n")
+    }
+}
+
+fn fit_line(line: &str, columns: usize) -> String {
+    let width = |text: &str| tabled::grid::util::string::get_line_width(text);
+    let is_command = line.trim_start().starts_with("$ ");
+    // PowerShell continues a line in another way.
+    if width(line) <= columns || is_command && cfg!(windows) {
+        return line.to_owned();
+    }
+    let margin = line.len() - line.trim_start().len();
+    // A row of a table continues below its last cell.
+    let cell = line
+        .rfind("  ")
+        .map(|at| at + 2)
+        .filter(|at| *at > margin && !is_command);
+    let start = cell.unwrap_or(margin);
+    let indent = match cell {
+        Some(at) => width(&line[..at]),
+        None if is_command => margin + 4,
+        None if margin > 0 => margin + 2,
+        None => 0,
+    };
+    let room = if is_command {
+        columns - " \\".len()
+    } else {
+        columns
+    };
+    let (mut fitted, mut used) = (line[..start].to_owned(), width(&line[..start]));
+    for (number, (word, continuation)) in pieces(&line[start..], is_command).into_iter().enumerate()
+    {
+        if number > 0 && used + 1 + width(word) > room {
+            used = indent.min(room.saturating_sub(width(word)));
+            fitted += &format!("{continuation}\n{:used$}", "");
+        } else if number > 0 {
+            fitted.push(' ');
+            used += 1;
+        }
+        fitted += word;
+        used += width(word);
+    }
+    fitted
+}
+
+/// Splits a line at the spaces where it may break. Each piece comes with what must end the line before it.
+fn pieces(line: &str, is_command: bool) -> Vec<(&str, &'static str)> {
+    let (mut pieces, mut start, mut continuation) = (Vec::new(), 0, "");
+    let (mut quote, mut is_escaped) = (None::<(usize, char)>, false);
+    for (at, character) in line.char_indices() {
+        let next = match (character, quote) {
+            _ if std::mem::take(&mut is_escaped) => None,
+            (' ', _) if !is_command => Some(""),
+            (' ', None) => Some(" \\"),
+            // JSON allows a line break after a comma.
+            (' ', Some((begin, _)))
+                if line[begin..].starts_with("'[{") && line[..at].ends_with(',') =>
+            {
+                Some("")
+            }
+            ('\\', None) if is_command => {
+                is_escaped = true;
+                None
+            }
+            ('\'' | '"', None) => {
+                quote = Some((at, character));
+                None
+            }
+            (_, Some((_, mark))) if character == mark => {
+                quote = None;
+                None
+            }
+            _ => None,
+        };
+        if let Some(next) = next {
+            pieces.push((&line[start..at], continuation));
+            (start, continuation) = (at + 1, next);
+        }
+    }
+    pieces.push((&line[start..], continuation));
+    pieces
 }
 
 /// The text without line breaks or other control characters.
@@ -77,6 +164,30 @@ mod tests {
             ]
         );
         assert_eq!(max_width.wrap("one\ntwo", 0), ["one", "two"]);
+    }
+
+    #[test]
+    fn a_fitted_command_has_the_same_words() {
+        let command = r#"  $ kubectl patch 'a b c d e f g h'\''s' -p '[{"op":"test", "path":"/spec/claimRef/uid"}]' --type=json"#;
+        let fitted = TextWidth::new(Some(40)).fit(command);
+        assert!(fitted.lines().all(|it| it.len() <= 40), "{fitted}");
+        let words = |text: &str| {
+            shlex::split(text)
+                .unwrap()
+                .join("|")
+                .replace(",\n      ", ", ")
+        };
+        assert_eq!(words(&fitted), words(command));
+    }
+
+    #[test]
+    fn a_fitted_row_continues_below_its_last_cell() {
+        let fitted =
+            TextWidth::new(Some(40)).fit("secrets  3  a-long-name, another-name, the-last");
+        assert_eq!(
+            fitted,
+            "secrets  3  a-long-name, another-name,\n            the-last"
+        );
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::io::{self, IsTerminal as _, Write};
 
 use base::error::ShownError;
 use base::url::{hide_given_passwords, hide_passwords};
+use base::wrap::TextWidth;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::invocation::with_invoked_names;
@@ -15,6 +16,7 @@ use crate::invocation::with_invoked_names;
 pub struct Printer {
     quiet: bool,
     plain: bool,
+    fits_lines: bool,
 }
 
 /// The meaning of a piece of text, which determines its colour.
@@ -55,7 +57,37 @@ impl Printer {
         if plain {
             anstream::ColorChoice::Never.write_global();
         }
-        Self { quiet, plain }
+        Self {
+            quiet,
+            plain,
+            fits_lines: false,
+        }
+    }
+
+    /// Makes prose and commands fit the terminal, for a command whose texts are written as unbroken lines.
+    #[must_use]
+    pub fn fitting_lines(self) -> Self {
+        Self {
+            fits_lines: !self.plain,
+            ..self
+        }
+    }
+
+    pub fn fits_lines(self) -> bool {
+        self.fits_lines
+    }
+
+    /// Applies [`with_invoked_names`], and breaks long lines if that was asked for.
+    pub fn fit(self, text: &str) -> String {
+        self.fit_to(io::stdout().is_terminal(), text)
+    }
+
+    fn fit_to(self, is_terminal: bool, text: &str) -> String {
+        let size = terminal_size::terminal_size().filter(|_| is_terminal);
+        let columns = size
+            .map(|(width, _)| usize::from(width.0))
+            .or_else(forced_columns);
+        TextWidth::new(columns.filter(|_| self.fits_lines)).fit(&with_invoked_names(text))
     }
 
     /// Whether symbols and redrawing are unwanted.
@@ -72,9 +104,7 @@ impl Printer {
     pub fn stdout_columns(self) -> Option<usize> {
         let stdout = io::stdout();
         if !stdout.is_terminal() {
-            let is_forced = !std::env::var_os("CLICOLOR_FORCE")?.is_empty();
-            let columns: u16 = std::env::var("COLUMNS").ok()?.parse().ok()?;
-            return is_forced.then_some(usize::from(columns));
+            return forced_columns();
         }
         let (width, _) = terminal_size::terminal_size_of(stdout)?;
         Some(usize::from(width.0))
@@ -88,7 +118,7 @@ impl Printer {
 
     /// Writes prose to stdout. Applies [`with_invoked_names`] and, in plain mode, removes column alignment.
     pub fn text(self, text: &str) {
-        let text = with_invoked_names(text);
+        let text = self.fit(text);
         if self.plain {
             self.data(&without_columns(&text));
         } else {
@@ -153,8 +183,15 @@ impl Printer {
 
     fn stderr_line(self, text: &str) {
         let mut err = anstream::stderr().lock();
-        let _ = writeln!(err, "{}", hide_given_passwords(&with_invoked_names(text)));
+        let text = self.fit_to(io::stderr().is_terminal(), &hide_given_passwords(text));
+        let _ = writeln!(err, "{text}");
     }
+}
+
+fn forced_columns() -> Option<usize> {
+    let is_forced = !std::env::var_os("CLICOLOR_FORCE")?.is_empty();
+    let columns: u16 = std::env::var("COLUMNS").ok()?.parse().ok()?;
+    is_forced.then_some(usize::from(columns))
 }
 
 fn write_line(mut out: impl Write, text: &str) {
