@@ -4,6 +4,8 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
+mod accidents;
+mod applications;
 mod restore;
 mod shop;
 mod site;

@@ -11,7 +11,7 @@ use crate::shop::{self, object};
 use crate::site::{KEY, KEY_FILE, OTHER_KEY, Site};
 
 /// Runs with only a kubeconfig, unless `arguments` adds more.
-fn undelete(site: &Site, arguments: &str, code: i32, phrases: &[&str]) -> String {
+pub fn undelete(site: &Site, arguments: &str, code: i32, phrases: &[&str]) -> String {
     let text = site.user.expect(
         &format!("kubectl etcd-replace undelete {arguments}"),
         code,
@@ -22,7 +22,7 @@ fn undelete(site: &Site, arguments: &str, code: i32, phrases: &[&str]) -> String
 }
 
 /// Runs the printed commands, and confirms where one of ours asks.
-fn follow(site: &Site, text: &str) -> String {
+pub fn follow(site: &Site, text: &str) -> String {
     let run = |command: &str| {
         let answer = if command.contains("etcd-replace") {
             " --yes"
@@ -35,7 +35,7 @@ fn follow(site: &Site, text: &str) -> String {
 }
 
 /// Compacts as an API server does, which announces it in a key so that the caches follow.
-fn compact(site: &Site) {
+pub fn compact(site: &Site) {
     let etcdctl = || site.lab.etcdctl_at(0);
     let answer: Value =
         serde_json::from_str(&etcdctl().call(["put", "/mark", "", "-wjson"])).unwrap();
@@ -158,10 +158,7 @@ fn obstacles() {
     );
     assert_contains(&site.kubectl("get widgets -n shop"), "9007199254740993");
     site.kubectl("delete crd/widgets.example.com");
-    follow(
-        site,
-        &undelete(site, "crd/widgets.example.com --yes", 0, &[]),
-    );
+    undelete(site, "crd/widgets.example.com --yes", 0, &["3 objects"]);
     site.kubectl("get widget big -n shop");
 
     // Admission rejects one object, and the other returns.

@@ -5,11 +5,12 @@
 use std::path::PathBuf;
 
 use base::error::ShownError;
-use clap::{Args, ValueHint};
+use clap::{ArgGroup, Args, ValueHint};
 use cli::output::Printer;
 use engine::command;
 use engine::interrupt::cancel_on_interrupt;
-use operations::undelete::{Namespaces, Request, Undeletion};
+use jiff::Timestamp;
+use operations::undelete::{LabelSelector, Namespaces, Request, Undeletion};
 
 use crate::args::{ModeArgs, RunArgs};
 
@@ -17,6 +18,9 @@ const EXAMPLES: &str = "\
 Examples:
   # Return a namespace that was deleted in the last five minutes
   kubectl etcd-replace undelete namespace/shop
+
+  # See what was deleted lately, with a command for each deletion
+  kubectl etcd-replace undelete --all -A --dry-run
 
   # Return one Secret from a backup
   kubectl etcd-replace undelete secret/payment-key -n shop --from backup.db
@@ -26,6 +30,7 @@ Examples:
 
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
+#[command(group = ArgGroup::new("many").args(["all", "selector", "since"]).multiple(true))]
 #[command(mut_arg("namespace", |arg| arg.help("The namespace of the objects [default: that of the context]")))]
 #[command(mut_arg("snapshot_dir", |arg| arg.help("Save what is found in the history in this directory")))]
 #[command(mut_arg("snapshot_on_node", |arg| arg.hide(true)))]
@@ -33,13 +38,19 @@ Examples:
 #[command(mut_arg("wait", |arg| arg.hide(true)))]
 pub struct UndeleteArgs {
     /// The objects, as in kubectl. A namespace or a CRD includes its objects
-    #[arg(value_name = "TYPE/NAME", required_unless_present = "all")]
+    #[arg(value_name = "TYPE/NAME", required_unless_present = "many")]
     objects: Vec<String>,
     /// Select every object of the namespace, or of the given types
     #[arg(long)]
     all: bool,
-    /// With --all, select every namespace and the objects outside them
-    #[arg(long, short = 'A', requires = "all", conflicts_with = "namespace")]
+    /// Select the objects with these labels, as in kubectl
+    #[arg(long, short = 'l', value_name = "SELECTOR")]
+    selector: Option<LabelSelector>,
+    /// Select what was deleted within a duration such as 2m, or since a time such as 2027-01-04T20:05:00Z
+    #[arg(long, value_name = "WHEN", value_parser = duration_or_time)]
+    since: Option<Timestamp>,
+    /// Instead of one namespace, select all of them and the objects outside them
+    #[arg(long, short = 'A', requires = "many", conflicts_with = "namespace")]
     all_namespaces: bool,
     /// A snapshot, archive or data directory, or MEMBER:/PATH on a node [default: etcd's history]
     #[arg(long, value_name = "PATH", value_hint = ValueHint::AnyPath)]
@@ -51,6 +62,15 @@ pub struct UndeleteArgs {
     mode: ModeArgs,
     #[command(flatten)]
     run: RunArgs,
+}
+
+fn duration_or_time(text: &str) -> Result<Timestamp, String> {
+    text.parse().or_else(|_| {
+        let duration = cluster::access::args::parse_duration(text)?;
+        Timestamp::now()
+            .checked_sub(duration)
+            .map_err(|error| error.to_string())
+    })
 }
 
 /// With a pipe such as `<(sops -d FILE)`, the keys stay off the disk.
@@ -84,15 +104,22 @@ pub async fn run(args: &UndeleteArgs, printer: Printer) -> Result<u8, ShownError
                     .with_hint("Name a file on this machine, or one on a node as MEMBER:/PATH.")
             })?;
     }
+    let has_names = args.objects.len() > 1 || args.objects.iter().any(|it| it.contains('/'));
     let request = Request {
         words: args.objects.clone(),
-        all: args.all,
+        all: args.all || args.selector.is_some() || args.since.is_some() && !has_names,
         namespaces,
         from,
         encryption_config: args.encryption_config.clone(),
+        selector: args.selector.clone(),
+        since: args.since,
+        ..Request::default()
     };
-    let mut undeletion =
-        cancel_on_interrupt(Undeletion::open(run.environment(printer)?, request)).await?;
+    let mut undeletion = cancel_on_interrupt(Undeletion::open(
+        run.environment(printer.fitting_lines())?,
+        request,
+    ))
+    .await?;
     command::start(&mut undeletion, args.mode.mode()).await
 }
 

@@ -2,54 +2,32 @@
 
 //! The few changes with which an API server accepts a stored object, and its controllers keep it.
 
-use std::collections::BTreeMap;
-
-use kube_objects::object::{Edit, Field};
+use kube_objects::object::Field;
 use kube_objects::{Object, ObjectKey, ResourceName};
-use serde_json::{Value, json};
 
 use crate::fields::{
-    ANNOTATIONS, FINALIZERS, LABELS, METADATA, OWNERS, REFERENCED_KIND, REFERENCED_UID,
-    SET_BY_SERVER, SPEC,
+    ANNOTATIONS, FINALIZERS, LABELS, METADATA, REFERENCED_UID, SET_BY_SERVER, SPEC, STATUS,
 };
 
-pub struct Owner {
-    pub api_version: String,
-    pub kind: String,
-    pub name: String,
-    pub uid: String,
-    pub is_controller: bool,
-}
-
-/// A StatefulSet would create an empty claim if it came first. It adds itself as the owner again.
-fn adopts(key: &ObjectKey, owner_kind: &str) -> bool {
-    key.resource.as_str() == "persistentvolumeclaims" && owner_kind == "StatefulSet"
-}
-
-/// The owners that must exist before the object.
-pub fn owners(key: &ObjectKey, object: &Object) -> Vec<Owner> {
-    let references = object.at(&[METADATA]).all(OWNERS).into_iter();
-    let owners = references.map(|it| Owner {
-        api_version: it.get(Field("apiVersion", 5)).text().to_owned(),
-        kind: it.get(REFERENCED_KIND).text().to_owned(),
-        name: it.get(Field("name", 3)).text().to_owned(),
-        uid: it.get(REFERENCED_UID).text().to_owned(),
-        is_controller: it.get(Field("controller", 6)).is_true(),
-    });
-    owners.filter(|it| !adopts(key, &it.kind)).collect()
-}
-
-/// Replaces each owner's old UID, and drops the other references, for which the garbage collector would delete it.
-pub fn set_owners(object: &mut Object, new_uids: &BTreeMap<String, String>) {
-    object.remove_if(&[METADATA, OWNERS], |it| {
-        !new_uids.contains_key(it.get(REFERENCED_UID).text())
-    });
-    object.edit(&[METADATA, OWNERS, REFERENCED_UID], &|old| {
-        new_uids
-            .get(old.text())
-            .cloned()
-            .map_or(Edit::Keep, Edit::Text)
-    });
+/// What the user should know before the object returns.
+pub fn caution(key: &ObjectKey, object: &Object) -> Option<&'static str> {
+    match key.resource.as_str() {
+        "jobs.batch" => Some("A Job that returns runs again from its beginning"),
+        "services" if object.at(&[SPEC, Field("type", 4)]).text() == "LoadBalancer" => Some(
+            "A LoadBalancer usually gets a new external address, so check the DNS records and firewalls that have the old one",
+        ),
+        // A group without a dot is built in, as are most that end in k8s.io.
+        _ if crate::omission::would_repeat(key)
+            || key.resource.group().contains('.')
+                && !key.resource.group().ends_with("k8s.io")
+                && !object.at(&[]).all(STATUS).is_empty() =>
+        {
+            Some(
+                "A custom resource returns without its status, so its controller may repeat what it has done",
+            )
+        }
+        _ => None,
+    }
 }
 
 /// Returns what the user should know about a change.
@@ -133,33 +111,4 @@ pub fn release_address(service: &mut Object, rejected: &str) -> Option<&'static 
     let taken = before.at(&[SPEC]).all(ports).get(index)?.get(node_port);
     service.remove_if(&[SPEC, ports, node_port], |it| it == taken);
     Some("has a new node port, because an old one is not available")
-}
-
-/// A controller creates the default ServiceAccount with its namespace, so only a patch can return its settings.
-pub fn default_account_patch(key: &ObjectKey, account: &Object) -> Option<Value> {
-    if key.resource.as_str() != "serviceaccounts" || key.name != "default" {
-        return None;
-    }
-    let (root, mut patch) = (account.at(&[]), Value::Null);
-    for map in [LABELS, ANNOTATIONS] {
-        for (name, text) in root.get(METADATA).entries(map) {
-            patch[METADATA.0][map.0][name] = text.into();
-        }
-    }
-    let (pull_secrets, automount) = (
-        Field("imagePullSecrets", 3),
-        Field("automountServiceAccountToken", 4),
-    );
-    let names = Vec::from_iter(
-        root.all(pull_secrets)
-            .iter()
-            .map(|it| json!({"name": it.get(Field("name", 1)).text()})),
-    );
-    if !names.is_empty() {
-        patch[pull_secrets.0] = names.into();
-    }
-    if let Some(value) = root.all(automount).pop() {
-        patch[automount.0] = value.is_true().into();
-    }
-    patch.is_object().then_some(patch)
 }

@@ -3,17 +3,31 @@
 //! The decisions behind `undelete`: which objects to create again, in which order and with which changes.
 
 mod changes;
+mod choice;
 mod definition;
+mod difference;
 mod fields;
+mod groups;
+pub mod helm;
+mod labels;
 mod omission;
 mod order;
+mod ownership;
 #[cfg(test)]
 mod tests;
 mod volume;
 
-pub use changes::{Owner, default_account_patch, owners, prepare, release_address, set_owners};
-pub use omission::{Omission, omissions};
-pub use order::waves;
-pub use volume::{VolumeState, ask_for_new_volume, deletes_claims, protect_claims, volume_of};
+pub use changes::{caution, prepare, release_address};
+pub use choice::{Deletion, Deletions, Filter, choose, deleted_nearby};
+pub use difference::{differs, settings_patch};
+pub use fields::uid_of;
+pub use groups::{Group, Shortcut, groups};
+pub use labels::LabelSelector;
+pub use omission::{Omission, is_always_managed, omissions};
+pub use order::{dependencies, is_replaceable, waves};
+pub use ownership::{NewUids, Owner, all_owners, is_unfinished, next_patch, owners, set_owners};
+pub use volume::{
+    VolumeState, ask_for_new_volume, deletes_claims, is_kept, protect_claims, volume_of,
+};
 
 pub type Objects = std::collections::BTreeMap<kube_objects::ObjectKey, kube_objects::Object>;

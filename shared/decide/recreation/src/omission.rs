@@ -15,6 +15,8 @@ pub enum Omission {
     /// A controller or a kubelet creates it again if it is needed.
     Managed,
     Finished,
+    /// It is a request, which a controller would carry out again.
+    Repeating,
 }
 
 /// An object that the user has named is never left out.
@@ -24,6 +26,8 @@ pub fn omissions(objects: &Objects, selection: &Selection) -> BTreeMap<ObjectKey
     for (key, object) in objects.iter().filter(|(key, _)| !named.contains(key)) {
         if is_finished(key, object) {
             omitted.insert(key.clone(), Omission::Finished);
+        } else if would_repeat(key) {
+            omitted.insert(key.clone(), Omission::Repeating);
         } else if is_managed(key, object, objects) {
             omitted.insert(key.clone(), Omission::Managed);
         }
@@ -43,25 +47,57 @@ fn is_finished(key: &ObjectKey, object: &Object) -> bool {
                     .contains(&it.get(Field("type", 1)).text())
                     && it.get(Field("status", 2)).text() == "True"
             }),
+        // Tekton, Argo Workflows, Velero and CloudNativePG each use one of these.
+        _ if key.resource.group().contains('.') => [
+            "completionTime",
+            "finishedAt",
+            "completionTimestamp",
+            "stoppedAt",
+        ]
+        .into_iter()
+        .any(|name| matches!(object, Object::Json(value) if value[STATUS.0][name].is_string())),
         _ => false,
     }
 }
+
+/// A VolumeSnapshot, for one, would take a new snapshot under the old name.
+pub(crate) fn would_repeat(key: &ObjectKey) -> bool {
+    ["snapshot.storage.k8s.io", "groupsnapshot.storage.k8s.io"].contains(&key.resource.group())
+        && !key.resource.plural().ends_with("classes")
+        || key.resource.group() == "acme.cert-manager.io"
+        || key.resource.as_str() == "certificaterequests.cert-manager.io"
+}
+
+/// Whether an object of this resource is left out whenever it has an owner or is outside any namespace.
+pub fn is_always_managed(resource: &ResourceName) -> bool {
+    [OF_WORKLOADS, OF_NODES]
+        .iter()
+        .any(|all| all.contains(&resource.as_str()))
+}
+
+const OF_WORKLOADS: &[&str] = &[
+    "pods",
+    "replicasets.apps",
+    "controllerrevisions.apps",
+    "endpointslices.discovery.k8s.io",
+];
+const OF_NODES: &[&str] = &[
+    "nodes",
+    "csinodes.storage.k8s.io",
+    "csistoragecapacities.storage.k8s.io",
+    "volumeattachments.storage.k8s.io",
+    "ipaddresses.networking.k8s.io",
+    "certificatesigningrequests.certificates.k8s.io",
+];
 
 fn is_managed(key: &ObjectKey, object: &Object, all: &Objects) -> bool {
     let (owners, metadata) = (owners(key, object), object.at(&[METADATA]));
     let marks = [metadata.entries(LABELS), metadata.entries(ANNOTATIONS)].concat();
     match key.resource.as_str() {
-        "pods"
-        | "replicasets.apps"
-        | "controllerrevisions.apps"
-        | "jobs.batch"
-        | "endpointslices.discovery.k8s.io" => owners.iter().any(|it| it.is_controller),
-        "nodes"
-        | "csinodes.storage.k8s.io"
-        | "csistoragecapacities.storage.k8s.io"
-        | "volumeattachments.storage.k8s.io"
-        | "ipaddresses.networking.k8s.io"
-        | "certificatesigningrequests.certificates.k8s.io" => true,
+        resource if resource == "jobs.batch" || OF_WORKLOADS.contains(&resource) => {
+            owners.iter().any(|it| it.is_controller)
+        }
+        resource if OF_NODES.contains(&resource) => true,
         "apiservices.apiregistration.k8s.io" => marks
             .iter()
             .any(|it| it.0 == "kube-aggregator.kubernetes.io/automanaged"),
@@ -74,12 +110,21 @@ fn is_managed(key: &ObjectKey, object: &Object, all: &Objects) -> bool {
                 .iter()
                 .any(|it| it.0.starts_with("endpoints.kubernetes.io/")),
         },
-        "configmaps" => key.name == "kube-root-ca.crt",
+        "configmaps" => [
+            "kube-root-ca.crt",
+            "istio-ca-root-cert",
+            "openshift-service-ca.crt",
+        ]
+        .contains(&key.name.as_str()),
         "serviceaccounts" => {
-            key.name == "default" && crate::default_account_patch(key, object).is_none()
+            key.name == "default" && crate::settings_patch(key, object, None).is_none()
         }
-        // Nobody can create their contents again.
-        "secrets" | "persistentvolumeclaims" => false,
+        // Nobody can create its contents again.
+        "secrets" => false,
+        // The claim of an ephemeral volume is named after its pod, and a new pod refuses an old one.
+        ResourceName::CLAIMS => owners
+            .iter()
+            .any(|it| it.kind == "Pod" && key.name.starts_with(&format!("{}-", it.name))),
         _ => owners
             .iter()
             .any(|it| it.api_version == "v1" && ["Pod", "Node"].contains(&it.kind.as_str())),

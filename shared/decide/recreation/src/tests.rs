@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
+use std::collections::BTreeSet;
+
+use jiff::Timestamp;
 use kube_objects::{Object, ObjectKey, Pattern, Selection};
 use serde_json::{Value, json};
 
@@ -23,7 +26,7 @@ fn json_of(object: &Object) -> Value {
 }
 
 #[test]
-fn owners_come_first_except_for_the_claims_of_a_stateful_set() {
+fn owners_come_first_except_before_secrets_and_claims() {
     let all = objects(&[
         ("statefulsets.apps", "set", "Database", "db"),
         ("persistentvolumeclaims", "claim", "StatefulSet", "set"),
@@ -34,12 +37,12 @@ fn owners_come_first_except_for_the_claims_of_a_stateful_set() {
     ]);
     assert_eq!(
         Vec::from_iter(waves(&all).concat().into_iter().map(|it| it.name)),
-        ["shop", "claim", "db", "password", "set", "quota"]
+        ["shop", "password", "claim", "db", "set", "quota"]
     );
     assert_eq!(
         waves(&objects(&[
-            ("secrets", "a", "Secret", "b"),
-            ("secrets", "b", "Secret", "a")
+            ("services", "a", "Service", "b"),
+            ("services", "b", "Service", "a")
         ]))
         .concat()
         .len(),
@@ -108,7 +111,10 @@ fn a_volume_is_only_taken_from_its_own_old_claim() {
     );
     assert_eq!(state("data", "Retain", Some("old")), VolumeState::Ready);
     assert_eq!(state("other", "Retain", None), VolumeState::Taken);
-    assert_eq!(state("data", "Delete", None), VolumeState::Gone);
+    assert_eq!(
+        state("data", "Delete", None),
+        VolumeState::Reclaimable("old".to_owned())
+    );
 }
 
 #[test]
@@ -130,4 +136,178 @@ fn a_stateful_set_with_fewer_replicas_deletes_no_claim() {
         );
         assert_eq!(deletes_claims(&key, &set), stays, "{claim:?}");
     }
+}
+
+/// Each object is deleted at a revision that is also its second.
+fn deletions(all: &Objects, revision_of: impl Fn(&str) -> i64) -> Deletions {
+    Deletions::from_iter(all.keys().map(|key| {
+        let by = revision_of(&key.name);
+        (
+            key.clone(),
+            Deletion {
+                after: by - 1,
+                by,
+                time: Timestamp::from_second(by).ok(),
+            },
+        )
+    }))
+}
+
+fn names(keys: impl IntoIterator<Item = ObjectKey>) -> Vec<String> {
+    keys.into_iter().map(|it| it.name).collect()
+}
+
+#[test]
+fn what_went_with_an_owner_returns_with_it() {
+    let all = objects(&[
+        ("databases.example.com", "db", "", ""),
+        ("statefulsets.apps", "set", "Database", "db"),
+        ("persistentvolumeclaims", "claim", "StatefulSet", "set"),
+        ("secrets", "rotated", "Database", "db"),
+        ("clusterroles.rbac.authorization.k8s.io", "near", "", ""),
+        ("clusterroles.rbac.authorization.k8s.io", "far", "", ""),
+    ]);
+    let deletions = deletions(&all, |name| match name {
+        "far" => 10,
+        "rotated" => 20,
+        _ => 100,
+    });
+    let selection = Selection(vec![Pattern {
+        name: Some("db".to_owned()),
+        ..Pattern::default()
+    }]);
+    let chosen = |living: &[&str]| {
+        let living = &living.iter().map(|it| (*it).to_owned()).collect();
+        choose(
+            &all,
+            [].into_iter(),
+            &deletions,
+            &Filter {
+                selection: &selection,
+                labels: None,
+                since: None,
+                living,
+            },
+        )
+    };
+    assert_eq!(names(chosen(&[])), ["db", "claim", "set"]);
+    assert_eq!(names(chosen(&["db"])), ["db"]);
+    assert_eq!(
+        names(deleted_nearby(&all, &deletions, &chosen(&[]))),
+        ["near"]
+    );
+}
+
+#[test]
+fn the_shortcut_of_a_group_selects_only_that_group() {
+    let mut all = Objects::new();
+    for (second, app) in [(100, "a"), (130, "b"), (135, "b"), (160, "a"), (169, "c")] {
+        let key = ObjectKey {
+            namespace: Some("shop".to_owned()),
+            ..ObjectKey::cluster_wide("secrets", &second.to_string())
+        };
+        all.insert(
+            key,
+            Object::Json(json!({"metadata": {"labels": {"app": app}}})),
+        );
+    }
+    let deletions = deletions(&all, |name| name.parse().unwrap());
+    let [first, second, third] = &groups(&all, &deletions)[..] else {
+        panic!()
+    };
+    assert!(first.shortcut.is_none());
+    for group in [second, third] {
+        let shortcut = group.shortcut.as_ref().unwrap();
+        let labels = shortcut.label.as_ref().map(|it| it.parse().unwrap());
+        let filter = Filter {
+            selection: &Selection(vec![Pattern::default()]),
+            labels: labels.as_ref(),
+            since: Some(shortcut.since),
+            living: &BTreeSet::new(),
+        };
+        assert_eq!(
+            Vec::from_iter(choose(&all, [].into_iter(), &deletions, &filter)),
+            group.keys
+        );
+        assert_eq!(group.keys.len(), 2);
+    }
+}
+
+#[test]
+fn the_owner_returns_first_and_then_the_old_managers() {
+    let entry = |manager, fields: Value| json!({"manager": manager, "operation": "Update", "fieldsV1": fields});
+    let old = Object::Json(json!({"metadata": {
+        "ownerReferences": [{"apiVersion": "v1", "kind": "Database", "name": "db", "uid": "old", "controller": true}],
+        "managedFields": [entry("operator", json!({"k:old": {}})), {"manager": "x", "subresource": "status", "fieldsV1": {}}],
+    }}));
+    let uids = [("old".to_owned(), "new".to_owned())].into();
+    let mut metadata = json!({"managedFields": [entry("kubectl-etcd", json!({"f:data": {}})), entry("operator", json!({"f:since": {}}))]});
+    for field in ["ownerReferences", "managedFields"] {
+        metadata[field] = next_patch(&old, &metadata, &uids).unwrap()[field].take();
+    }
+    assert_eq!(metadata["ownerReferences"][0]["uid"], "new");
+    assert_eq!(
+        metadata["managedFields"],
+        json!([entry("operator", json!({"f:since": {}, "k:new": {}}))])
+    );
+    assert_eq!(next_patch(&old, &metadata, &uids), None);
+}
+
+#[test]
+fn what_would_act_again_is_left_out() {
+    let mut all = objects(&[
+        ("volumesnapshots.snapshot.storage.k8s.io", "nightly", "", ""),
+        (
+            "volumesnapshotclasses.snapshot.storage.k8s.io",
+            "class",
+            "",
+            "",
+        ),
+    ]);
+    for (resource, name, object) in [
+        (
+            "pipelineruns.tekton.dev",
+            "done",
+            json!({"status": {"completionTime": "then"}}),
+        ),
+        ("pipelineruns.tekton.dev", "running", json!({"status": {}})),
+        (
+            "persistentvolumeclaims",
+            "db-0-scratch",
+            json!({"metadata": {"ownerReferences": [{"kind": "Pod", "name": "db-0"}]}}),
+        ),
+        (
+            "persistentvolumeclaims",
+            "data-db-0",
+            json!({"metadata": {"ownerReferences": [{"kind": "Pod", "name": "db-0"}]}}),
+        ),
+    ] {
+        all.insert(
+            ObjectKey::cluster_wide(resource, name),
+            Object::Json(object),
+        );
+    }
+    assert_eq!(
+        names(omissions(&all, &Selection::default()).into_keys()),
+        ["db-0-scratch", "done", "nightly"]
+    );
+}
+
+#[test]
+fn a_patch_adds_only_what_the_new_account_lacks() {
+    let key = ObjectKey::cluster_wide("serviceaccounts", "default");
+    let account = |secret| {
+        Object::Json(
+            json!({"metadata": {"uid": secret, "labels": {"a": "b"}}, "imagePullSecrets": [{"name": secret}]}),
+        )
+    };
+    assert_eq!(
+        settings_patch(&key, &account("old"), Some(&account("new"))),
+        Some(json!({"imagePullSecrets": [{"name": "new"}, {"name": "old"}]}))
+    );
+    assert_eq!(
+        settings_patch(&key, &account("old"), Some(&account("old"))),
+        None
+    );
+    assert!(differs(&key, &account("old"), &account("new"), false));
 }

@@ -17,12 +17,24 @@ pub enum VolumeState {
     Ready,
     /// It is retained for the old claim, which has this UID.
     Released(String),
+    /// Like `Released`, but its policy lets the storage be destroyed at any moment.
+    Reclaimable(String),
+    /// It is being deleted itself, so no claim can bind to it.
+    Terminating,
     /// The user may not read it. The old claim has this UID.
     Unknown(String),
     /// A new claim of the same name does not ask for it.
     Unused,
     Taken,
+    /// The server has said that it does not exist.
     Gone,
+    /// It went after the claim had returned, which now waits for it.
+    GoneSince,
+}
+
+/// Whether the storage of a volume outlives its claim.
+pub fn is_kept(volume: &Value) -> bool {
+    volume["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
 }
 
 pub fn volume_of(key: &ObjectKey, claim: &Object) -> Option<ObjectKey> {
@@ -41,14 +53,11 @@ impl VolumeState {
         let reference = &volume["spec"]["claimRef"];
         let is_other = reference["name"] != *claim.name
             || reference["namespace"].as_str() != claim.namespace.as_deref();
-        // A volume whose deletion has failed stays, and still has its contents.
-        let is_reclaimed = volume["spec"]["persistentVolumeReclaimPolicy"] != "Retain"
-            && volume["status"]["phase"] != "Failed";
         match reference["uid"].as_str() {
             _ if reference.is_object() && is_other => Self::Taken,
             Some(uid) if Some(uid) == claim_uid => Self::Ready,
-            _ if volume["metadata"]["deletionTimestamp"].is_string() => Self::Gone,
-            Some(_) if is_reclaimed => Self::Gone,
+            _ if volume["metadata"]["deletionTimestamp"].is_string() => Self::Terminating,
+            Some(uid) if !is_kept(volume) => Self::Reclaimable(uid.to_owned()),
             Some(uid) => Self::Released(uid.to_owned()),
             None => Self::Ready,
         }

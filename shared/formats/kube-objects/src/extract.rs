@@ -58,6 +58,9 @@ impl Extract {
             .min_by_key(|it| (*it != DEFAULT_PREFIX, it.len()))
             .unwrap_or(DEFAULT_PREFIX)
             .to_owned();
+        let has_openshift = candidates
+            .iter()
+            .any(|it| it.starts_with(b"/openshift.io/"));
         let mut wanted = BTreeSet::new();
         for name in candidates {
             if let Some(key) = ObjectKey::parse(&prefix, name)
@@ -84,6 +87,10 @@ impl Extract {
                 .collect(),
             ..Self::default()
         };
+        if has_openshift {
+            let limit = "OpenShift's own kinds, such as Routes, were not read";
+            extract.limits.push(limit.to_owned());
+        }
         let mut bytes = 0;
         let missing = contents.visit_values(
             location,
@@ -110,14 +117,6 @@ impl Extract {
             ));
         }
         Ok(extract)
-    }
-
-    /// Keeps the selected objects, with their namespaces and definitions.
-    pub fn retain(&mut self, selection: &Selection) {
-        let selected = self.objects.iter().filter(|it| selection.matches(&it.key));
-        let containers = BTreeSet::from_iter(selected.flat_map(|it| it.key.containers()));
-        self.objects
-            .retain(|it| selection.matches(&it.key) || containers.contains(&it.key));
     }
 }
 

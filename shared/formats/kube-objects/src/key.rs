@@ -58,6 +58,8 @@ pub struct ResourceName(String);
 
 impl ResourceName {
     pub const NAMESPACES: &str = "namespaces";
+    pub const CLAIMS: &str = "persistentvolumeclaims";
+    pub const VOLUMES: &str = "persistentvolumes";
     pub const DEFINITIONS: &str = "customresourcedefinitions.apiextensions.k8s.io";
 
     /// Whether its objects describe only a moment, or are the API server's own records.

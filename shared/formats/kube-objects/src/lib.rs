@@ -18,7 +18,7 @@ mod wire;
 pub use decryption::{EncryptionConfig, Undecryptable};
 pub use extract::{Extract, StoredValue};
 pub use key::{DEFAULT_PREFIX, ObjectKey, ResourceName};
-pub use object::Object;
+pub use object::{FIELD_MANAGER, Object};
 pub use profile::{Decryptor, Node, Profile, ValueGroup};
 pub use sealed::Sealing;
 pub use selection::{Pattern, Selection};

@@ -12,6 +12,9 @@ use crate::wire::{MAGIC, Message};
 #[derive(Clone, Copy)]
 pub struct Field(pub &'static str, pub u32);
 
+/// The server records this name as the owner of each field of an object that we create.
+pub const FIELD_MANAGER: &str = "kubectl-etcd";
+
 /// The field of `runtime.Unknown` that holds the object.
 const RAW: Field = Field("", 2);
 

@@ -92,6 +92,7 @@ pub(super) struct ResolvedContext {
     pub name: String,
     cluster: Cluster,
     pub user: AuthInfo,
+    namespace: Option<String>,
     /// The kubeconfig paths, for messages.
     files: String,
 }
@@ -130,6 +131,7 @@ impl ResolvedContext {
             name,
             cluster,
             user: user.and_then(|named| named.auth_info).unwrap_or_default(),
+            namespace: context.namespace.filter(|it| !it.is_empty()),
             files,
         }))
     }
@@ -184,6 +186,7 @@ impl ResolvedContext {
             .map_err(|setting| unusable(format!("{setting} is not a valid proxy URL")))?;
         let mut config = Config::new(server);
         config.proxy_url = proxy;
+        config.default_namespace = self.namespace.unwrap_or(config.default_namespace);
         config.accept_invalid_certs = self.cluster.insecure_skip_tls_verify.unwrap_or(false);
         config.disable_compression = self.cluster.disable_compression.unwrap_or(false);
         config.tls_server_name = self.cluster.tls_server_name;

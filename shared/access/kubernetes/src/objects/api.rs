@@ -7,18 +7,21 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use http::Request;
-use kube_objects::{Object, ObjectKey, ResourceName};
-use serde_json::Value;
+use kube_objects::{FIELD_MANAGER, Object, ObjectKey, ResourceName};
+use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::KubeTarget;
 
-const PAGE_OBJECTS: usize = 500;
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 /// How long a request is repeated while the server says that it is busy.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(300);
+/// A new kind's cache is filled by then. One whose conversion webhook is down never is.
+const CACHE_TIMEOUT: Duration = Duration::from_secs(3);
 const ATTEMPTS: u32 = 3;
+const ONE_METADATA: &str =
+    "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json";
 
 pub struct ObjectApi {
     pub target: KubeTarget,
@@ -34,6 +37,7 @@ pub struct Answer {
     pub status: u16,
     /// A watch has one document for each event.
     pub documents: Vec<Value>,
+    pub(super) bytes: Vec<u8>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -106,6 +110,14 @@ impl Collection {
     }
 }
 
+fn path_of(key: &ObjectKey, api_version: &str) -> String {
+    format!(
+        "{}/{}",
+        Collection::of(key, api_version).path(),
+        escaped(&key.name)
+    )
+}
+
 impl Answer {
     pub fn body(&self) -> &Value {
         self.documents.first().unwrap_or(&Value::Null)
@@ -113,6 +125,16 @@ impl Answer {
 
     pub fn is_success(&self) -> bool {
         (200..300).contains(&self.status)
+    }
+
+    /// The server says this with the same status as when it is busy, but it concerns only one kind.
+    pub fn is_cache_empty(&self) -> bool {
+        self.status == 429 && self.message().contains("initializing")
+    }
+
+    /// Kubernetes 1.22 reports a compacted revision as an internal error.
+    pub(super) fn is_compacted(&self) -> bool {
+        self.status == 410 || self.status == 500 && self.message().contains("compacted")
     }
 
     pub fn message(&self) -> String {
@@ -146,15 +168,19 @@ impl ObjectApi {
     }
 
     pub async fn object(&self, key: &ObjectKey, api_version: &str) -> Result<Answer, ShownError> {
-        self.get(
-            &format!(
-                "{}/{}",
-                Collection::of(key, api_version).path(),
-                escaped(&key.name)
-            ),
-            View::Whole,
-        )
-        .await
+        self.get(&path_of(key, api_version), View::Whole).await
+    }
+
+    /// Reads an object in the version and the encoding of `old`, so that the two can be compared.
+    pub async fn counterpart(
+        &self,
+        key: &ObjectKey,
+        old: &Object,
+    ) -> Result<Option<Object>, ShownError> {
+        let request =
+            Request::get(path_of(key, old.api_version())).header("Accept", old.encode().0);
+        let answer = self.send(request.body(Vec::new())).await?;
+        Ok(Object::parse(&answer.bytes).filter(|_| answer.is_success()))
     }
 
     /// Lists the objects as they were at `revision`, or are now. The inner error is the server's refusal.
@@ -167,13 +193,14 @@ impl ObjectApi {
         let mut position = revision
             .map(|it| format!("&resourceVersion={it}&resourceVersionMatch=Exact"))
             .unwrap_or_default();
+        let page = match view {
+            View::Whole => 1000,
+            View::Metadata => 5000,
+        };
         let mut objects = Vec::new();
         loop {
             let mut answer = self
-                .get(
-                    &collection.query(&format!("limit={PAGE_OBJECTS}{position}")),
-                    view,
-                )
+                .get(&collection.query(&format!("limit={page}{position}")), view)
                 .await?;
             let (true, Some(Value::Object(page))) =
                 (answer.is_success(), answer.documents.first_mut())
@@ -193,16 +220,30 @@ impl ObjectApi {
     /// The request is safe to repeat, because a second one for the same name fails with 409.
     pub async fn create(&self, key: &ObjectKey, object: &Object) -> Result<Answer, ShownError> {
         let (content_type, body) = object.encode();
-        let path = Collection::of(key, object.api_version()).query("fieldManager=kubectl-etcd");
-        let accept =
-            "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json";
-        self.send(
-            Request::post(path)
-                .header("Accept", accept)
-                .header("Content-Type", content_type)
-                .body(body),
-        )
-        .await
+        let path = Collection::of(key, object.api_version())
+            .query(&format!("fieldManager={FIELD_MANAGER}"));
+        let request = Request::post(path).header("Accept", ONE_METADATA);
+        self.send(request.header("Content-Type", content_type).body(body))
+            .await
+    }
+
+    /// Merges `fields` into the metadata. The server answers with 409 unless that is still `current`.
+    pub async fn patch_metadata(
+        &self,
+        key: &ObjectKey,
+        api_version: &str,
+        current: &Value,
+        mut fields: Value,
+    ) -> Result<Answer, ShownError> {
+        for field in ["uid", "resourceVersion"] {
+            fields[field] = current[field].clone();
+        }
+        let path = format!("{}?fieldManager={FIELD_MANAGER}", path_of(key, api_version));
+        let request = Request::patch(path)
+            .header("Accept", ONE_METADATA)
+            .header("Content-Type", "application/merge-patch+json");
+        self.send(request.body(json!({"metadata": fields}).to_string().into_bytes()))
+            .await
     }
 
     async fn send(&self, request: http::Result<Request<Vec<u8>>>) -> Result<Answer, ShownError> {
@@ -230,9 +271,21 @@ impl ObjectApi {
                     .send(request.clone().map(Into::into))
                     .await?
                     .into_parts();
-                Ok((head, body.collect_bytes().await?))
+                let bytes = Vec::from(body.collect_bytes().await?);
+                let documents = serde_json::Deserializer::from_slice(&bytes).into_iter();
+                let answer = Answer {
+                    status: head.status.as_u16(),
+                    documents: documents.map_while(Result::ok).collect(),
+                    bytes,
+                };
+                Ok((head, answer))
             };
             match exchange.await {
+                Ok((_, answer)) if answer.is_cache_empty() => {
+                    if began.elapsed() > CACHE_TIMEOUT {
+                        return Ok(answer);
+                    }
+                }
                 Ok((head, _)) if head.status == 429 && began.elapsed() < BUSY_TIMEOUT => {
                     let seconds = head
                         .headers
@@ -257,15 +310,7 @@ impl ObjectApi {
                     .with_hint("Check the login and the server:\n  kubectl get --raw /readyz"));
                 }
                 Ok((head, _)) if head.status.is_server_error() && attempts.next().is_some() => {}
-                Ok((head, body)) => {
-                    let documents = serde_json::Deserializer::from_slice(&body)
-                        .into_iter()
-                        .map_while(Result::ok);
-                    return Ok(Answer {
-                        status: head.status.as_u16(),
-                        documents: documents.collect(),
-                    });
-                }
+                Ok((_, answer)) => return Ok(answer),
                 Err(_) if attempts.next().is_some() => {}
                 Err(error) => {
                     return Err(self

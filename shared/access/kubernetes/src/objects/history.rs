@@ -4,50 +4,92 @@
 //!
 //! A watch replays every change, but only as far back as the server's cache reaches. Older revisions are sampled.
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use base::error::ShownError;
-use kube_objects::{ObjectKey, ResourceName};
+use kube_objects::{ObjectKey, Pattern};
 use serde_json::Value;
 
 use super::{Answer, Collection, Kind, ObjectApi, View};
 
-const SAMPLES: i64 = 4;
-/// How many deletions in the sampled revisions of one collection are located exactly.
+const SAMPLES: i64 = 3;
+/// Up to this many deletions in the sampled revisions of one collection are located exactly.
 const MAX_SEARCHES: usize = 8;
 const WATCH_SECONDS: u32 = 2;
-const GONE: u16 = 410;
+/// A watch that has sent this much may have ended before its last event.
+const FULL_WATCH: (usize, usize) = (100, 256 << 10);
+/// For the lists of a kind that the server cannot cache, which can wait for the same webhook.
+const UNCACHED_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct History<'a> {
-    api: &'a ObjectApi,
+    pub(super) api: &'a ObjectApi,
+    /// No revision before this one can be listed. A watch begins here.
+    pub earliest: i64,
+    /// This revision could be listed.
     pub oldest: i64,
     pub newest: i64,
-    /// The resources whose history was only sampled, because the user may not watch them.
-    pub unwatched: RefCell<BTreeSet<ResourceName>>,
+    pub(super) opened_at: jiff::Timestamp,
+}
+
+/// How closely to find the beginning of the history. Each halving takes a request.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Precision {
+    Exact,
+    /// To an eighth of its length.
+    Rough,
 }
 
 /// An object as it last was before its deletion began.
 pub struct Deleted {
     pub object: Value,
     /// The last revision at which it is known to have been so.
-    pub revision: i64,
-    /// Whether it may have changed between that revision and its deletion.
+    pub after: i64,
+    /// Its deletion had begun by this revision.
+    pub by: i64,
+    /// Whether it may have changed between the two.
     pub may_be_outdated: bool,
 }
 
-enum Stop {
-    Refused(Answer),
-    Failed(ShownError),
+#[derive(Default)]
+pub struct Findings {
+    /// For each name, the object that was deleted last, even if another has taken its name since.
+    pub objects: BTreeMap<ObjectKey, Deleted>,
+    pub is_watch_forbidden: bool,
 }
 
-impl From<ShownError> for Stop {
+pub(super) struct Watched {
+    /// The events begin after this revision.
+    from: i64,
+    pub events: Vec<Value>,
+    refusal: Option<Answer>,
+}
+
+/// Why a collection was not read, as the end of a sentence.
+pub struct Unread(pub String);
+
+impl From<ShownError> for Unread {
     fn from(error: ShownError) -> Self {
-        Self::Failed(error)
+        Self(format!("a request failed: {}", error.message()))
     }
 }
 
-fn revision_of(object: &Value) -> Option<i64> {
+impl From<Answer> for Unread {
+    fn from(answer: Answer) -> Self {
+        Self(match answer.status {
+            403 => "you may not list them".to_owned(),
+            _ if answer.is_compacted() => "their history has been compacted".to_owned(),
+            _ if answer.is_cache_empty() || answer.message().contains("conversion webhook") => {
+                UNCONVERTED.to_owned()
+            }
+            status => format!("the API server answers with status {status}"),
+        })
+    }
+}
+
+const UNCONVERTED: &str = "the API server cannot load them, as when a conversion webhook is down";
+
+pub(super) fn revision_of(object: &Value) -> Option<i64> {
     object["metadata"]["resourceVersion"].as_str()?.parse().ok()
 }
 
@@ -58,13 +100,24 @@ fn uid_of(object: &Value) -> String {
         .to_owned()
 }
 
-fn is_terminating(object: &Value) -> bool {
-    object["metadata"]["deletionTimestamp"].is_string()
+/// Helm marks a release before it deletes anything, and cannot upgrade one that has the mark.
+fn is_leaving(object: &Value) -> bool {
+    let (metadata, labels) = (&object["metadata"], &object["metadata"]["labels"]);
+    metadata["deletionTimestamp"].is_string()
+        || labels["owner"] == "helm"
+            && matches!(
+                labels["status"].as_str(),
+                Some("uninstalling" | "uninstalled")
+            )
 }
 
 impl<'a> History<'a> {
     /// Finds the oldest revision through the first of `probes` that the user may list.
-    pub async fn open(api: &'a ObjectApi, probes: &[Collection]) -> Result<Self, ShownError> {
+    pub async fn open(
+        api: &'a ObjectApi,
+        probes: &[Collection],
+        precision: Precision,
+    ) -> Result<Self, ShownError> {
         let mut refusal = None;
         for probe in probes {
             let answer = api.get(&probe.query("limit=1"), View::Metadata).await?;
@@ -72,247 +125,280 @@ impl<'a> History<'a> {
                 refusal.get_or_insert(answer.message());
                 continue;
             };
-            let (mut compacted, mut oldest) = (0, newest);
-            while oldest - compacted > 1 {
-                let middle = compacted.midpoint(oldest);
-                let answer = api
-                    .get(
-                        &probe.query(&format!(
-                            "limit=1&resourceVersion={middle}&resourceVersionMatch=Exact"
-                        )),
-                        View::Metadata,
-                    )
-                    .await?;
-                *(if answer.status == GONE {
-                    &mut compacted
+            let opened_at = jiff::Timestamp::now();
+            // These count back from the newest revision. The history is short, so its length is found by its ratio.
+            let (mut kept, mut compacted) = (0, newest);
+            while compacted - kept > 1
+                && (precision == Precision::Exact || compacted - kept > kept / 8)
+            {
+                let middle = compacted.saturating_mul(kept.max(64)).isqrt();
+                let middle = middle.clamp(kept + 1, kept.midpoint(compacted));
+                let query = format!(
+                    "limit=1&resourceVersion={}&resourceVersionMatch=Exact",
+                    newest - middle
+                );
+                if api
+                    .get(&probe.query(&query), View::Metadata)
+                    .await?
+                    .is_compacted()
+                {
+                    compacted = middle;
                 } else {
-                    &mut oldest
-                }) = middle;
+                    kept = middle;
+                }
             }
             return Ok(Self {
                 api,
-                oldest,
+                earliest: newest - compacted + 1,
+                oldest: newest - kept,
                 newest,
-                unwatched: RefCell::default(),
+                opened_at,
             });
         }
-        Err(ShownError::failed("cannot read the history of the selected objects").caused_by(refusal.unwrap_or_default())
-            .with_hint("Ask for the permission to list and watch them, or name a backup with `--from FILE`."))
+        Err(ShownError::failed("cannot read the history of the selected objects")
+            .caused_by(refusal.unwrap_or_default())
+            .with_hint("Ask for the permission to list and watch them, or name a backup with `--from FILE`.")
+            .with_hint(
+                "On kubeadm, /etc/kubernetes/super-admin.conf on the first control plane node needs no role \
+                 binding. Pass it with `--kubeconfig`.",
+            ))
     }
 
-    /// The objects at one revision, except those that were being deleted. The inner error says why they were not read.
+    /// The objects at one revision, except those that were being deleted.
     pub async fn at(
         &self,
         kind: &Kind,
         collection: &Collection,
         revision: i64,
-    ) -> Result<Result<Vec<Value>, String>, ShownError> {
-        let objects = self.living(collection, Some(revision), View::Whole).await;
-        settle(objects.map(|all| all.into_iter().map(|it| with_kind(kind, it)).collect()))
+    ) -> Result<Vec<Value>, Unread> {
+        let mut objects = self
+            .api
+            .list(collection, Some(revision), View::Whole)
+            .await??;
+        objects.retain(|it| !is_leaving(it));
+        Ok(objects.into_iter().map(|it| kind.stamp(it)).collect())
     }
 
-    /// For each name, the object that was deleted last, even if another has taken its name since.
+    /// Finds what was deleted after the revision `from`.
     pub async fn deleted(
         &self,
         kind: &Kind,
         collection: &Collection,
-    ) -> Result<Result<BTreeMap<ObjectKey, Deleted>, String>, ShownError> {
-        settle(self.search(collection).await.map(|mut found| {
-            found.sort_by_key(|it| it.revision);
-            found
-                .into_iter()
-                .map(|it| {
-                    (
-                        collection.key_of(&it.object),
-                        Deleted {
-                            object: with_kind(kind, it.object),
-                            ..it
-                        },
-                    )
-                })
-                .collect()
-        }))
+        from: i64,
+    ) -> Result<Findings, Unread> {
+        let watched = self.watch(collection, from).await?;
+        let search = async {
+            let mut found = self
+                .sampled(collection, from.max(self.oldest), watched.from)
+                .await?;
+            self.replay(collection, &watched, &mut found).await?;
+            Ok::<_, Unread>(found)
+        };
+        let found = match &watched.refusal {
+            Some(answer) if answer.is_cache_empty() => {
+                tokio::time::timeout(UNCACHED_TIMEOUT, search)
+                    .await
+                    .map_err(|_| Unread(UNCONVERTED.to_owned()))??
+            }
+            _ => search.await?,
+        };
+        let mut found = Vec::from_iter(found.into_values());
+        found.sort_by_key(|it| it.after);
+        let mut objects = BTreeMap::new();
+        for mut deleted in found {
+            deleted.object = kind.stamp(deleted.object);
+            objects.insert(collection.key_of(&deleted.object), deleted);
+        }
+        Ok(Findings {
+            objects,
+            is_watch_forbidden: watched.refusal.is_some_and(|it| it.status == 403),
+        })
     }
 
-    async fn living(
-        &self,
-        collection: &Collection,
-        revision: Option<i64>,
-        view: View,
-    ) -> Result<Vec<Value>, Stop> {
-        let mut objects = self
-            .api
-            .list(collection, revision, view)
-            .await?
-            .map_err(Stop::Refused)?;
-        objects.retain(|it| !is_terminating(it));
-        Ok(objects)
-    }
-
-    /// A revision that has been compacted during the search has no objects.
+    /// The objects by UID. A revision that has been compacted during the search has none.
     async fn sample(
         &self,
         collection: &Collection,
         revision: i64,
         view: View,
-    ) -> Result<Vec<Value>, Stop> {
-        match self.living(collection, Some(revision), view).await {
-            Err(Stop::Refused(answer)) if answer.status == GONE => Ok(Vec::new()),
-            result => result,
-        }
-    }
-
-    async fn uids(&self, collection: &Collection, revision: i64) -> Result<BTreeSet<String>, Stop> {
-        Ok(self
-            .sample(collection, revision, View::Metadata)
-            .await?
-            .iter()
-            .map(uid_of)
+    ) -> Result<BTreeMap<String, Value>, Unread> {
+        let objects = match self.api.list(collection, Some(revision), view).await? {
+            Err(answer) if answer.is_compacted() => Vec::new(),
+            result => result?,
+        };
+        Ok(objects
+            .into_iter()
+            .filter(|it| !is_leaving(it))
+            .map(|it| (uid_of(&it), it))
             .collect())
     }
 
-    async fn search(&self, collection: &Collection) -> Result<Vec<Deleted>, Stop> {
-        let (watched_from, events) = self.watch(collection).await?;
-        let present = BTreeSet::from_iter(
-            self.living(collection, None, View::Metadata)
-                .await?
-                .iter()
-                .map(uid_of),
-        );
-        // For each revision that was looked at, the objects that are gone now.
-        let mut samples = BTreeMap::new();
-        for revision in BTreeSet::from_iter(
-            (0..=SAMPLES).map(|it| self.oldest + (watched_from - self.oldest) * it / SAMPLES),
-        ) {
-            samples.insert(revision, &self.uids(collection, revision).await? - &present);
-        }
-        let ends = |samples: &BTreeMap<i64, BTreeSet<String>>| {
-            let pairs = samples.iter().zip(samples.iter().skip(1));
-            Vec::from_iter(
-                pairs
-                    .filter(|(before, after)| !before.1.is_subset(after.1))
-                    .map(|(before, after)| (*before.0, *after.0)),
-            )
-        };
-        // Halving the widest gap first leaves the least room for an unseen change.
-        for _ in 0..MAX_SEARCHES * (watched_from - self.oldest).max(1).ilog2() as usize {
-            let Some((before, after)) = ends(&samples)
-                .into_iter()
-                .filter(|it| it.1 - it.0 > 1)
-                .max_by_key(|it| it.1 - it.0)
-            else {
-                break;
-            };
-            let middle = before.midpoint(after);
-            samples.insert(middle, &self.uids(collection, middle).await? - &present);
-        }
+    /// Finds the objects that are in one sample between the two revisions, and not in the next.
+    async fn sampled(
+        &self,
+        collection: &Collection,
+        first: i64,
+        last: i64,
+    ) -> Result<BTreeMap<String, Deleted>, Unread> {
         let mut found = BTreeMap::new();
-        let mut last_seen = ends(&samples);
-        last_seen.extend(
-            samples
-                .last_key_value()
-                .filter(|it| !it.1.is_empty())
-                .map(|it| (*it.0, i64::MAX)),
-        );
-        for (revision, next) in last_seen {
+        if last <= first {
+            return Ok(found);
+        }
+        // For each revision that was looked at, the revision of each object.
+        let mut samples = BTreeMap::new();
+        let mut next = Vec::from_iter(BTreeSet::from_iter(
+            (0..=SAMPLES).map(|it| first + (last - first) * it / SAMPLES),
+        ));
+        let gaps = loop {
+            for revision in next {
+                let objects = self.sample(collection, revision, View::Metadata).await?;
+                samples.insert(
+                    revision,
+                    BTreeMap::from_iter(
+                        objects.into_iter().map(|(uid, it)| (uid, revision_of(&it))),
+                    ),
+                );
+            }
+            let mut gaps = Vec::new();
+            for (before, after) in samples.iter().zip(samples.iter().skip(1)) {
+                let mut lost = before.1.clone();
+                lost.retain(|uid, _| !after.1.contains_key(uid));
+                if !lost.is_empty() {
+                    gaps.push((*before.0, *after.0, lost));
+                }
+            }
+            next = Vec::from_iter(
+                gaps.iter()
+                    .filter(|it| it.1 - it.0 > 1)
+                    .map(|it| it.0.midpoint(it.1)),
+            );
+            if next.is_empty() || gaps.iter().map(|it| it.2.len()).sum::<usize>() > MAX_SEARCHES {
+                break gaps;
+            }
+        };
+        // One list serves several gaps, unless their objects have changed since.
+        let mut whole = BTreeMap::<String, Value>::new();
+        for (after, by, lost) in gaps {
+            if lost
+                .iter()
+                .any(|(uid, revision)| whole.get(uid).and_then(revision_of) != *revision)
+            {
+                whole = self.sample(collection, after, View::Whole).await?;
+            }
             // If each revision in between is a deletion, none can be a change.
-            let deletions = samples
-                .get(&next)
-                .map_or(0, |later| samples[&revision].difference(later).count());
-            let may_be_outdated = next - revision > deletions as i64;
-            for object in self.sample(collection, revision, View::Whole).await? {
+            let may_be_outdated = by - after > lost.len() as i64;
+            for (uid, object) in lost.keys().filter_map(|uid| whole.remove_entry(uid)) {
                 found.insert(
-                    uid_of(&object),
+                    uid,
                     Deleted {
                         object,
-                        revision,
+                        after,
+                        by,
                         may_be_outdated,
                     },
                 );
             }
         }
-        for mut event in events {
-            let (is_deletion, object) = (event["type"] == "DELETED", event["object"].take());
-            let (uid, revision) = (uid_of(&object), revision_of(&object).unwrap_or(self.newest));
-            if !is_terminating(&object) {
-                found.insert(
-                    uid,
-                    Deleted {
-                        object,
-                        revision: revision - i64::from(is_deletion),
-                        may_be_outdated: !is_deletion,
-                    },
-                );
-            } else if let Some(earlier) = found.get_mut(&uid)
-                && earlier.may_be_outdated
-                && earlier.revision >= watched_from
-            {
-                (earlier.revision, earlier.may_be_outdated) = (revision - 1, false);
-            }
-        }
-        found.retain(|uid, _| !present.contains(uid));
-        Ok(found.into_values().collect())
+        Ok(found)
     }
 
-    /// Returns the events that the server still has, and the revision after which they begin.
-    async fn watch(&self, collection: &Collection) -> Result<(i64, Vec<Value>), ShownError> {
-        let mut from = self.oldest;
-        for _ in 0..3 {
-            let answer = self
-                .api
-                .get(
-                    &collection.query(&format!(
-                        "watch=1&timeoutSeconds={WATCH_SECONDS}&resourceVersion={from}"
-                    )),
-                    View::Whole,
-                )
+    /// Adds the objects whose deletion began during the watch.
+    async fn replay(
+        &self,
+        collection: &Collection,
+        watched: &Watched,
+        found: &mut BTreeMap<String, Deleted>,
+    ) -> Result<(), Unread> {
+        let (mut latest, mut unchanged) = (BTreeMap::new(), BTreeMap::new());
+        let exactly = |object: Value, by: i64| Deleted {
+            object,
+            after: by - 1,
+            by,
+            may_be_outdated: false,
+        };
+        for event in &watched.events {
+            let object = &event["object"];
+            let (uid, revision) = (uid_of(object), revision_of(object).unwrap_or(self.newest));
+            if !is_leaving(object) && event["type"] == "DELETED" {
+                latest.remove(&uid);
+                found.insert(uid, exactly(object.clone(), revision));
+            } else if !is_leaving(object) {
+                latest.insert(uid, object);
+            } else if let Some(before) = latest.remove(&uid) {
+                found.insert(uid, exactly(before.clone(), revision));
+            } else if !found.contains_key(&uid) {
+                unchanged.entry(uid).or_insert((revision, object));
+            }
+        }
+        // These have no earlier event.
+        if !unchanged.is_empty() {
+            let mut before = self
+                .sample(collection, watched.from.max(self.oldest), View::Whole)
                 .await?;
+            for (uid, (revision, leaving)) in unchanged {
+                if let Some(object) = before.remove(&uid) {
+                    found.insert(uid, exactly(object, revision));
+                } else if leaving["metadata"]["deletionTimestamp"].is_string()
+                    && Pattern::contents_of(&collection.key_of(leaving)).is_none()
+                {
+                    // Its deletion began before the history. A namespace would have lost its contents by now.
+                    found.insert(uid, exactly(leaving.clone(), revision));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the events after `from` that the server still has.
+    pub(super) async fn watch(
+        &self,
+        collection: &Collection,
+        mut from: i64,
+    ) -> Result<Watched, ShownError> {
+        let (mut events, mut attempts) = (Vec::<Value>::new(), 0..3);
+        let last_of = |events: &[Value]| events.last().and_then(|it| revision_of(&it["object"]));
+        loop {
+            let start = last_of(&events).unwrap_or(from);
+            let query = format!("watch=1&timeoutSeconds={WATCH_SECONDS}&resourceVersion={start}");
+            let mut answer = self.api.get(&collection.query(&query), View::Whole).await?;
             if answer.is_success()
                 && answer
                     .documents
                     .iter()
                     .all(|it| it["type"].as_str().is_some_and(|it| it != "ERROR"))
             {
-                return Ok((from, answer.documents));
-            }
-            if answer.status == 403 {
-                self.unwatched
-                    .borrow_mut()
-                    .insert(collection.resource.clone());
+                let may_have_more =
+                    answer.documents.len() >= FULL_WATCH.0 || answer.bytes.len() >= FULL_WATCH.1;
+                events.append(&mut answer.documents);
+                if may_have_more
+                    && last_of(&events).is_some_and(|it| start < it && it < self.newest)
+                {
+                    continue;
+                }
+                return Ok(Watched {
+                    from,
+                    events,
+                    refusal: None,
+                });
             }
             // "too old resource version: 7 (2041)" is the only place where the server says how far its cache reaches.
             let message = answer.body()["object"]["message"]
                 .as_str()
                 .unwrap_or_default();
+            events.clear();
             match message
                 .strip_suffix(')')
                 .and_then(|it| it.rsplit('(').next()?.parse().ok())
             {
-                Some(cached) if cached > from => from = cached,
-                _ => break,
+                Some(cached) if cached > start && attempts.next().is_some() => from = cached,
+                _ => {
+                    return Ok(Watched {
+                        from: self.newest,
+                        events,
+                        refusal: Some(answer),
+                    });
+                }
             }
         }
-        Ok((self.newest, Vec::new()))
-    }
-}
-
-/// The items of a list do not name their kind.
-fn with_kind(kind: &Kind, mut object: Value) -> Value {
-    if let Some(fields) = object.as_object_mut() {
-        fields.insert("apiVersion".to_owned(), kind.api_version.as_str().into());
-        fields.insert("kind".to_owned(), kind.kind.as_str().into());
-    }
-    object
-}
-
-fn settle<T>(result: Result<T, Stop>) -> Result<Result<T, String>, ShownError> {
-    match result {
-        Ok(value) => Ok(Ok(value)),
-        Err(Stop::Failed(error)) => Err(error),
-        Err(Stop::Refused(answer)) => Ok(Err(match answer.status {
-            403 => "you may not list them".to_owned(),
-            GONE => "their history has been compacted".to_owned(),
-            status => format!("the API server answers with status {status}"),
-        })),
     }
 }

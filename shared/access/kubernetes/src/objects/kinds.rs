@@ -2,13 +2,19 @@
 
 //! The kinds that an API server has, under the names that kubectl accepts.
 
+use std::time::Duration;
+
 use base::error::ShownError;
-use futures_util::future::try_join_all;
+use futures_util::{StreamExt as _, stream};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{APIGroupList, APIResourceList};
 use kube_objects::ResourceName;
 use serde::Deserialize as _;
+use serde_json::Value;
 
 use super::{Collection, ObjectApi, View};
+
+/// The server itself waits much longer for an aggregated API that does not answer.
+const GROUP_TIMEOUT: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Debug)]
 pub struct Kind {
@@ -16,6 +22,7 @@ pub struct Kind {
     pub api_version: String,
     pub kind: String,
     pub is_namespaced: bool,
+    pub has_status: bool,
     /// Names for several kinds, such as `all`.
     pub categories: Vec<String>,
     names: Vec<String>,
@@ -30,6 +37,15 @@ pub struct Kinds {
 }
 
 impl Kind {
+    /// The items of a list do not name their kind.
+    pub fn stamp(&self, mut object: Value) -> Value {
+        if let Some(fields) = object.as_object_mut() {
+            fields.insert("apiVersion".to_owned(), self.api_version.as_str().into());
+            fields.insert("kind".to_owned(), self.kind.as_str().into());
+        }
+        object
+    }
+
     pub fn collection(&self, namespace: Option<&str>, name: Option<&str>) -> Collection {
         Collection {
             api_version: self.api_version.clone(),
@@ -66,19 +82,23 @@ impl Kinds {
                     .map(|it| it.group_version),
             );
         }
-        let lists = versions.iter().map(async |it| {
-            api.get(
-                &format!("/{}/{it}", if it == "v1" { "api" } else { "apis" }),
-                View::Whole,
-            )
-            .await
+        let lists = stream::iter(&versions).map(async |it| {
+            let path = format!("/{}/{it}", if it == "v1" { "api" } else { "apis" });
+            let answer = tokio::time::timeout(GROUP_TIMEOUT, api.get(&path, View::Whole)).await;
+            APIResourceList::deserialize(answer.ok()?.ok()?.body()).ok()
         });
+        let lists: Vec<_> = lists.buffered(ObjectApi::CONCURRENCY).collect().await;
         let mut kinds = Self::default();
-        for (version, answer) in versions.iter().zip(try_join_all(lists).await?) {
-            let Ok(list) = APIResourceList::deserialize(answer.body()) else {
+        for (version, list) in versions.iter().zip(lists) {
+            let Some(list) = list else {
                 kinds.unavailable.push(version.clone());
                 continue;
             };
+            let with_status = list
+                .resources
+                .iter()
+                .filter_map(|it| it.name.strip_suffix("/status"));
+            let with_status = Vec::from_iter(with_status.map(str::to_owned));
             for found in list.resources {
                 let resource = ResourceName::new(&found.name, group_of(version));
                 if ["create", "list"]
@@ -86,6 +106,7 @@ impl Kinds {
                     .all(|verb| found.verbs.iter().any(|it| it == verb))
                     && kinds.of(&resource).is_none()
                 {
+                    let has_status = with_status.contains(&found.name);
                     let mut names =
                         vec![found.name, found.singular_name, found.kind.to_lowercase()];
                     names.extend(found.short_names.into_iter().flatten());
@@ -94,6 +115,7 @@ impl Kinds {
                         api_version: version.clone(),
                         kind: found.kind,
                         is_namespaced: found.namespaced,
+                        has_status,
                         categories: found.categories.unwrap_or_default(),
                         names,
                     });

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use etcd_files::contents::{Contents, Location};
 use kube_objects::{DEFAULT_PREFIX, ObjectKey};
-use kubernetes::objects::{History, Kinds, ObjectApi, View};
+use kubernetes::objects::{History, Kinds, ObjectApi, Precision, View};
 use kubernetes::{KubeOptions, KubeTarget};
 
 /// A larger backup would keep the shell waiting.
@@ -57,7 +57,7 @@ pub async fn object_candidates(
         Some(_) => {}
         None => {
             let History { oldest, newest, .. } =
-                History::open(&api, std::slice::from_ref(&collection))
+                History::open(&api, std::slice::from_ref(&collection), Precision::Rough)
                     .await
                     .ok()?;
             let samples = (0..SAMPLES).map(|it| keys_at(Some(newest - ((newest - oldest) >> it))));

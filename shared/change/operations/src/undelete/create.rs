@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The steps of an undeletion. An object that is rejected does not stop the others.
+//! The steps of an undeletion. An object that is rejected stops only those that need it.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
@@ -11,12 +9,13 @@ use base::error::ShownError;
 use base::human::pluralize;
 use engine::{Failure, Step, StepId, StepText};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use indicatif::ProgressBar;
 use kube_objects::{Object, ObjectKey, ResourceName};
 use kubernetes::objects::{Answer, Collection, Kinds, ObjectApi, View};
-use recreation::Owner;
+use serde_json::Value;
 
 use super::Undeletion;
-use super::plan::Presence;
+use super::presence::{Presence, Presences};
 
 const DEFINITION_TIMEOUT: Duration = Duration::from_secs(20);
 /// The garbage collector looks at a new object at once.
@@ -26,12 +25,14 @@ const MAX_ATTEMPTS: usize = 32;
 
 enum Creation {
     Created {
-        uid: String,
+        metadata: Value,
         changes: Vec<String>,
     },
     Rejected(String),
-    /// A controller was first. This file has the settings that its object lacks.
-    NeedsPatch(PathBuf),
+    /// A controller was first, and the patch has the settings that its object lacks.
+    Preempted {
+        patch: Option<Value>,
+    },
 }
 
 pub(super) struct Create;
@@ -44,102 +45,106 @@ impl Step<Undeletion> for Create {
 
     fn describe(&self, operation: &Undeletion) -> StepText {
         let count = pluralize(operation.plan.create.len() as u64, "object");
-        StepText::new(
-            format!(
-                "Create {count}, owners first. Nothing is overwritten, but controllers act on what returns."
-            ),
-            [],
-        )
+        let text = format!(
+            "Create {count}, Secrets and claims first, with their old owners and field managers. Nothing is overwritten, but controllers act on what returns."
+        );
+        StepText::new(text, [])
     }
 
     async fn run(&self, operation: &mut Undeletion) -> Result<(), Failure> {
-        let (progress, total) = (
-            operation.context.progress("creating the objects", None),
-            operation.plan.create.len(),
-        );
-        let mut done = 0;
-        for wave in recreation::waves(&operation.plan.create) {
-            let (this, owners) = (&*operation, &operation.owners_of(&wave).await?);
-            let creations = stream::iter(&wave)
-                .map(|key| this.create(key, owners))
-                .buffered(ObjectApi::CONCURRENCY);
-            let results: Vec<_> = creations
-                .inspect(|_| {
-                    done += 1;
-                    progress.set_message(format!("creating the objects: {done} of {total}"));
-                })
-                .try_collect()
-                .await?;
-            for (key, result) in wave.iter().zip(results) {
-                match result {
-                    Creation::Created { uid, changes } => {
-                        operation.created.insert(key.clone(), uid);
-                        for change in changes {
-                            operation
-                                .changes
-                                .entry(change)
-                                .or_default()
-                                .insert(key.clone());
-                        }
-                    }
-                    Creation::NeedsPatch(file) => operation.patches.push((key.clone(), file)),
-                    Creation::Rejected(reason) => {
-                        drop(operation.plan.rejected.insert(key.clone(), reason))
-                    }
-                }
-            }
-            operation.wait_for_definitions(&wave).await?;
+        let progress = operation.context.progress("creating the objects", None);
+        if !operation.request.unread_definitions.is_empty() {
+            let unread = operation.request.unread_definitions.iter();
+            let definitions = Vec::from_iter(
+                unread
+                    .filter(|it| operation.plan.create.contains_key(it))
+                    .cloned(),
+            );
+            operation.create_wave(&definitions, &progress).await?;
+            progress.set_message("reading the resources of the definitions");
+            operation.read_defined_resources().await?;
         }
-        Ok(())
+        for wave in recreation::waves(&operation.plan.create) {
+            operation
+                .plan
+                .reject_dependents(|reason| reason != OVERTAKEN);
+            operation.create_wave(&wave, &progress).await?;
+            operation.finish_objects().await?;
+        }
+        Ok(operation.finish_objects().await?)
     }
 }
 
 impl Undeletion {
-    fn owner_key(&self, owned: &ObjectKey, owner: &Owner) -> Option<ObjectKey> {
-        let kind = self.kinds.of_reference(&owner.api_version, &owner.kind)?;
-        Some(ObjectKey {
-            resource: kind.resource.clone(),
-            namespace: kind.collection(owned.namespace.as_deref(), None).namespace,
-            name: owner.name.clone(),
-        })
-    }
-
-    /// Looks up the owners that this process has not created. They are found by name, as after an interruption.
-    async fn owners_of(
-        &self,
+    async fn create_wave(
+        &mut self,
         wave: &[ObjectKey],
-    ) -> Result<BTreeMap<ObjectKey, Presence>, ShownError> {
-        let mut keys = BTreeSet::new();
-        for key in wave {
-            keys.extend(
-                recreation::owners(key, &self.plan.create[key])
-                    .iter()
-                    .filter_map(|it| self.owner_key(key, it)),
-            );
+        progress: &ProgressBar,
+    ) -> Result<(), ShownError> {
+        let due = Vec::from_iter(
+            wave.iter()
+                .filter(|it| !self.plan.rejected.contains_key(it)),
+        );
+        let owners = self
+            .other_owners(due.iter().map(|it| (*it, &self.plan.create[it])))
+            .await?;
+        let (mut done, total) = (self.created.len(), self.plan.create.len());
+        let creations = stream::iter(&due)
+            .map(|key| self.create(key, &owners))
+            .buffered(ObjectApi::CONCURRENCY);
+        let results: Vec<_> = creations
+            .inspect(|_| {
+                done += 1;
+                progress.set_message(format!("creating the objects: {done} of {total}"));
+            })
+            .try_collect()
+            .await?;
+        for (key, result) in due.into_iter().zip(results) {
+            match result {
+                Creation::Created { metadata, changes } => {
+                    self.created.insert(
+                        key.clone(),
+                        metadata["uid"].as_str().unwrap_or_default().to_owned(),
+                    );
+                    self.plan
+                        .finish
+                        .insert(key.clone(), (self.plan.create[key].clone(), metadata));
+                    self.note_changes(key, changes);
+                }
+                Creation::Preempted { patch: Some(patch) } => {
+                    self.plan.existing.insert(key.clone());
+                    self.patches
+                        .insert(key.clone(), self.store().save_patch(&patch)?);
+                }
+                Creation::Preempted { patch: None } => {
+                    self.plan.existing.insert(key.clone());
+                    self.note_changes(
+                        key,
+                        vec![
+                            "was created by its controller first, and was not compared".to_owned(),
+                        ],
+                    );
+                }
+                Creation::Rejected(reason) => drop(self.plan.rejected.insert(key.clone(), reason)),
+            }
         }
-        keys.retain(|it| !self.created.contains_key(it));
-        Presence::read_all(&self.api, &self.kinds, keys).await
+        self.wait_for_definitions(wave).await
     }
 
-    async fn create(
-        &self,
-        key: &ObjectKey,
-        owners: &BTreeMap<ObjectKey, Presence>,
-    ) -> Result<Creation, ShownError> {
-        self.context.check_stop()?;
-        if let Some(container) = key.containers().find(|it| {
-            self.plan
-                .rejected
-                .get(it)
-                .is_some_and(|reason| reason != OVERTAKEN)
-        }) {
-            return Ok(Creation::Rejected(format!("it needs {container}")));
+    pub(super) fn note_changes(&mut self, key: &ObjectKey, changes: Vec<String>) {
+        for change in changes {
+            self.changes.entry(change).or_default().insert(key.clone());
         }
-        let mut object = self.plan.create[key].clone();
+    }
+
+    async fn create(&self, key: &ObjectKey, others: &Presences) -> Result<Creation, ShownError> {
+        self.context.check_stop()?;
+        let old = &self.plan.create[key];
+        let mut object = old.clone();
         let mut changes = Vec::from_iter(recreation::prepare(key, &mut object).map(str::to_owned));
         if recreation::deletes_claims(key, &object) {
             let claims = Collection {
-                resource: ResourceName::new("persistentvolumeclaims", ""),
+                resource: ResourceName::new(ResourceName::CLAIMS, ""),
                 ..Collection::of(key, "v1")
             };
             let list = self.api.list(&claims, None, View::Metadata).await?.ok();
@@ -148,49 +153,21 @@ impl Undeletion {
                 recreation::protect_claims(key, &mut object, names.as_deref()).map(str::to_owned),
             );
         }
-        let mut new_uids = BTreeMap::new();
-        for owner in recreation::owners(key, &object) {
-            match self
-                .owner_key(key, &owner)
-                .map(|it| (self.created.get(&it), owners.get(&it)))
-            {
-                Some((Some(uid), _) | (_, Some(Presence::Exists { uid }))) => {
-                    drop(new_uids.insert(owner.uid, uid.clone()))
-                }
-                _ => changes.push(format!(
-                    "is no longer owned by its {}, which was not found",
-                    owner.kind
-                )),
-            }
-        }
-        recreation::set_owners(&mut object, &new_uids);
+        recreation::set_owners(&mut object, &self.owners_of(key, old, others).new_uids);
         let mut attempts = 1..MAX_ATTEMPTS;
         loop {
             let answer = self.api.create(key, &object).await?;
             if answer.is_success() {
                 return Ok(Creation::Created {
-                    uid: answer.body()["metadata"]["uid"]
-                        .as_str()
-                        .unwrap_or_default()
-                        .to_owned(),
+                    metadata: answer.body()["metadata"].clone(),
                     changes,
                 });
             }
-            if answer.status == 409
-                && let Some(patch) = recreation::default_account_patch(key, &object)
-            {
-                // The server has accepted the namespace's name, so it has no slash.
-                let name = format!(
-                    "account-{}-{}.json",
-                    key.namespace.as_deref().unwrap_or_default(),
-                    self.context.run().run
-                );
-                return super::files::save_private(
-                    &self.context.options.snapshot_dir(),
-                    &name,
-                    &patch,
-                )
-                .map(Creation::NeedsPatch);
+            if answer.status == 409 && answer.body()["reason"] == "AlreadyExists" {
+                let patch = recreation::settings_patch(key, old, None);
+                if patch.is_some() || recreation::is_replaceable(key, old) {
+                    return Ok(Creation::Preempted { patch });
+                }
             }
             // The server reports a health check port that is taken as an internal error, without a field.
             let field = answer.body()["details"]["causes"][0]["field"]
@@ -227,7 +204,8 @@ impl Undeletion {
     }
 }
 
-const OVERTAKEN: &str = "an object of this name has appeared meanwhile, and was left as it is";
+pub(super) const OVERTAKEN: &str =
+    "an object of this name has appeared meanwhile, and was left as it is";
 
 /// A validation error quotes the invalid value, so only its field is kept.
 fn reason_of(key: &ObjectKey, answer: &Answer, object: &Object) -> String {
@@ -296,6 +274,9 @@ impl Step<Undeletion> for Verify {
                 );
             }
         }
+        // A volume can have gone since the plan.
+        operation.plan.read_volumes(&operation.api).await?;
+        operation.forget_returned();
         Ok(())
     }
 }

@@ -1,33 +1,26 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads the objects and the keys for `--from`, and saves what was found in the history.
+//! Reads the objects and the keys for `--from`.
 
-use std::fs::{self, File};
-use std::io::{BufReader, BufWriter, Read as _};
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
-use base::human::human_age;
-use cli::system::{create_private_dir, private_file};
 use cluster::control_plane::parse_encryption_config;
 use cluster::data::{LocalInput, RunningCluster, split_node_path};
 use engine::Environment;
-use kube_objects::{EncryptionConfig, Extract, Selection};
-use serde::{Deserialize, Serialize};
+use jiff::Timestamp;
+use kube_objects::{EncryptionConfig, Extract, Pattern, ResourceName, Sealing, Selection};
+use kubernetes::objects::{Kinds, ObjectApi};
 use tokio::sync::OnceCell;
 
-use crate::member_files::files::local_error;
+use super::presence::Presence;
+use super::saved::Saved;
+use super::source::{Origin, Source};
 
-const SCHEMA: &str = "kubectl-etcd/deleted-objects/v1";
-const SAVED_PREFIX: &str = "deleted-";
 const MAX_CONFIG_BYTES: u64 = 1 << 20;
-const LISTED_BACKUPS: usize = 5;
-
-#[derive(Serialize, Deserialize)]
-struct Saved<T> {
-    schema: String,
-    found: T,
-}
 
 /// Reaches the nodes only if they are needed.
 pub(super) struct Files<'a> {
@@ -43,20 +36,109 @@ impl<'a> Files<'a> {
         }
     }
 
-    /// `None` without `--ssh` or `--via local`.
-    async fn cluster(&self) -> Result<Option<&RunningCluster>, ShownError> {
+    pub fn reaches_nodes(&self) -> bool {
         let settings = &self.environment.settings;
-        if settings.ssh.is_empty() && settings.via != Some(model::Via::Local) {
+        !settings.ssh.is_empty() || settings.via == Some(model::Via::Local)
+    }
+
+    async fn cluster(&self) -> Result<Option<&RunningCluster>, ShownError> {
+        if !self.reaches_nodes() {
             return Ok(None);
         }
         let settings = cluster::access::Settings {
             is_repair: true,
-            ..settings.clone()
+            ..self.environment.settings.clone()
         };
         self.cluster
             .get_or_try_init(|| Box::pin(RunningCluster::open(settings)))
             .await
             .map(Some)
+    }
+
+    /// Reads the selected objects, and those that they may have owned.
+    pub async fn read(
+        &self,
+        (api, kinds): (&ObjectApi, &Kinds),
+        from: &Path,
+        encryption_config: Option<&Path>,
+        selection: &Selection,
+    ) -> Result<Source, ShownError> {
+        if let Some(saved) = Saved::read(from)? {
+            let server = saved.server.clone().filter(|it| *it != api.target.server);
+            let mut source = saved.into_source(selection);
+            source.notes.extend(server.map(|it| {
+                format!(
+                    "This file was saved from another API server, {}.",
+                    base::terminal::printable(&it)
+                )
+            }));
+            return Ok(source);
+        }
+        let Extract {
+            mut objects,
+            limits,
+        } = self.extract(from, selection).await?;
+        let mut source = Source {
+            origin: Origin::Backup,
+            limits,
+            ..Source::default()
+        };
+        // An object's dependents are in its namespace, so a selection of whole namespaces has them already.
+        let mut owners = BTreeSet::from_iter(objects.iter().map(|it| it.key.clone()));
+        owners.retain(|key| {
+            key.resource.as_str() != ResourceName::NAMESPACES
+                && selection.0.iter().any(|it| {
+                    it.resource.is_some()
+                        && (it.matches(key)
+                            || key.containers().any(|of| {
+                                of.resource.as_str() == ResourceName::DEFINITIONS && it.matches(&of)
+                            }))
+                })
+        });
+        let presence = Presence::read_all(api, kinds, owners).await?;
+        source.living.extend(
+            presence
+                .values()
+                .filter_map(Presence::uid)
+                .map(str::to_owned),
+        );
+        let mut scopes = BTreeSet::new();
+        for stored in objects
+            .iter()
+            .filter(|it| it.key.resource.as_str() != ResourceName::DEFINITIONS)
+        {
+            let old = kube_objects::Object::parse(&stored.value);
+            let is_living = old.is_some_and(|it| source.living.contains(recreation::uid_of(&it)));
+            if presence.contains_key(&stored.key) && !is_living {
+                scopes.insert(stored.key.namespace.clone());
+            }
+        }
+        if !scopes.is_empty() {
+            let wider = scopes.into_iter().map(|namespace| Pattern {
+                namespace,
+                ..Pattern::default()
+            });
+            match self
+                .extract(from, &Selection(wider.chain(selection.0.clone()).collect()))
+                .await
+            {
+                Ok(extract) => objects = extract.objects,
+                Err(error) => source.limits.push(format!(
+                    "what they owned was not read, because {}",
+                    error.message()
+                )),
+            }
+        }
+        let has_sealed = objects.iter().any(|it| Sealing::of(&it.value).is_some());
+        let keys = if has_sealed {
+            self.keys(encryption_config).await?
+        } else {
+            Vec::new()
+        };
+        for stored in objects {
+            source.add(stored, &keys);
+        }
+        Ok(source)
     }
 
     pub async fn extract(&self, from: &Path, selection: &Selection) -> Result<Extract, ShownError> {
@@ -79,10 +161,6 @@ impl<'a> Files<'a> {
                 .extract(selection)
                 .await;
         }
-        if let Some(mut saved) = read_saved(from)? {
-            saved.retain(selection);
-            return Ok(saved);
-        }
         let _progress = progress();
         let input = LocalInput::open(from)?;
         let extract = input.data().extract(selection).await;
@@ -90,7 +168,7 @@ impl<'a> Files<'a> {
     }
 
     /// The `given` configuration, or else those of the API servers on the nodes.
-    pub async fn keys(&self, given: Option<&Path>) -> Result<Vec<EncryptionConfig>, ShownError> {
+    async fn keys(&self, given: Option<&Path>) -> Result<Vec<EncryptionConfig>, ShownError> {
         let Some(path) = given else {
             return Ok(match self.cluster().await? {
                 Some(cluster) => cluster.api_servers().await.encryption_configs(),
@@ -109,8 +187,8 @@ impl<'a> Files<'a> {
         Ok(vec![config])
     }
 
-    /// The newest files that `--from` could name, each with its age.
-    pub async fn backups(&self) -> Vec<(PathBuf, String)> {
+    /// The backups that `--from` could name, each with its time. The newest comes first.
+    pub async fn backups(&self) -> Vec<(PathBuf, Timestamp)> {
         let (settings, directory) = (
             &self.environment.settings,
             self.environment.options.snapshot_dir(),
@@ -131,39 +209,11 @@ impl<'a> Files<'a> {
                 .find(is_its)
                 .and_then(|it| Some(format!("{}:", it.name()?)));
             found.push((
-                backup.modified,
                 PathBuf::from(node.unwrap_or_default() + &backup.path),
+                backup.modified,
             ));
         }
-        for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-            if entry
-                .file_name()
-                .to_string_lossy()
-                .starts_with(SAVED_PREFIX)
-                && let Ok(Ok(time)) = entry
-                    .metadata()
-                    .and_then(|it| it.modified())
-                    .map(TryInto::try_into)
-            {
-                found.push((time, entry.path()));
-            }
-        }
-        found.sort();
         found
-            .into_iter()
-            .rev()
-            .take(LISTED_BACKUPS)
-            .map(|(time, path)| (path, human_age(time)))
-            .collect()
-    }
-
-    pub fn save(&self, found: &Extract, run: &str) -> Result<PathBuf, ShownError> {
-        let saved = Saved {
-            schema: SCHEMA.to_owned(),
-            found,
-        };
-        save_private(&self.environment.options.snapshot_dir(), &format!("{SAVED_PREFIX}{run}.json"), &saved)
-.map_err(|error| error.with_hint("Name another directory with `--snapshot-dir` at once, because the history expires."))
     }
 }
 
@@ -177,45 +227,6 @@ fn read_config(path: &Path) -> Result<EncryptionConfig, String> {
         return Err("it is larger than 1 MiB".to_owned());
     }
     parse_encryption_config(&String::from_utf8_lossy(&bytes))
-}
-
-/// A file with values is private, and is kept with the snapshots instead of the journal.
-pub(super) fn save_private(
-    directory: &Path,
-    name: &str,
-    content: &impl Serialize,
-) -> Result<PathBuf, ShownError> {
-    let path = directory.join(name);
-    let write = || {
-        create_private_dir(directory)?;
-        let mut file = BufWriter::new(private_file().write(true).create_new(true).open(&path)?);
-        serde_json::to_writer(&mut file, content)?;
-        file.into_inner()?.sync_all()
-    };
-    write().map_err(local_error(&path))?;
-    Ok(path)
-}
-
-/// Returns `None` for any other kind of file.
-pub(super) fn read_saved(path: &Path) -> Result<Option<Extract>, ShownError> {
-    let mut head = Vec::new();
-    if path.is_file() {
-        File::open(path)
-            .and_then(|it| it.take(128).read_to_end(&mut head))
-            .map_err(local_error(path))?;
-    }
-    if !String::from_utf8_lossy(&head).contains(SCHEMA) {
-        return Ok(None);
-    }
-    let file = File::open(path)
-        .map_err(local_error(path))?
-        .take(2 * Extract::MAX_BYTES as u64);
-    // The parser's message can quote a value.
-    let saved: Saved<Extract> = serde_json::from_reader(BufReader::new(file)).map_err(|_| {
-        ShownError::failed(format!("{path:?} is incomplete or was edited"))
-            .with_hint("Name a backup with `--from FILE`.")
-    })?;
-    Ok(Some(saved.found))
 }
 
 #[cfg(unix)]

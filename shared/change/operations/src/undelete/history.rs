@@ -1,34 +1,35 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Collects the selected objects from the API server's history.
+//! Collects the selected objects from the API server's history, with what may have been deleted together with them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use base::error::ShownError;
-use base::human::pluralize;
 use futures_util::{StreamExt as _, stream};
-use kube_objects::{Extract, ObjectKey, Pattern, ResourceName, Selection, StoredValue};
-use kubernetes::objects::{Collection, Deleted, History, Kind, Kinds, ObjectApi};
-use serde_json::Value;
+use kube_objects::{Extract, Object, ObjectKey, Pattern, ResourceName, Selection};
+use kubernetes::objects::{
+    Clock, Collection, Deleted, History, Kind, Kinds, ObjectApi, Precision, Unread, View,
+};
+use recreation::{Deletion, Deletions, Filter, Objects};
 
+use super::presence::{Presence, is_terminating};
 use super::report::some_of;
+use super::source::Source;
 
 /// Each search spends most of its time in a watch.
 const SEARCHES: usize = 64;
+/// With owners in more namespaces, one search covers them all.
+const MAX_NAMESPACES: usize = 3;
+
+/// For each collection, its kind and the revision after which to search it.
+type Searches<'k> = BTreeMap<Collection, (&'k Kind, i64)>;
 
 #[derive(Default)]
-pub(super) struct Found {
-    pub extract: Extract,
-    pub notes: Vec<String>,
-}
-
-struct Search<'a> {
-    history: History<'a>,
-    kinds: &'a Kinds,
-    objects: BTreeMap<ObjectKey, Vec<u8>>,
-    bytes: usize,
-    /// By reason, the resources that were not read.
-    unread: BTreeMap<String, BTreeSet<ResourceName>>,
+struct Results {
+    deleted: BTreeMap<ObjectKey, Deleted>,
+    /// With the reason.
+    unread: Vec<(Collection, String)>,
+    unwatched: Vec<Collection>,
 }
 
 fn collections<'k>(kinds: &'k Kinds, pattern: &Pattern) -> Vec<(&'k Kind, Collection)> {
@@ -38,10 +39,8 @@ fn collections<'k>(kinds: &'k Kinds, pattern: &Pattern) -> Vec<(&'k Kind, Collec
             !kind.resource.is_transient() && (kind.is_namespaced || pattern.namespace.is_none())
         }
     };
-    kinds
-        .all
-        .iter()
-        .filter(is_wanted)
+    let wanted = kinds.all.iter().filter(is_wanted);
+    wanted
         .map(|it| {
             (
                 it,
@@ -59,11 +58,19 @@ fn pattern(resource: &str, name: Option<String>) -> Pattern {
     }
 }
 
+fn is_selected(selection: &Selection, collection: &Collection) -> bool {
+    selection.matches(&ObjectKey {
+        resource: collection.resource.clone(),
+        namespace: collection.namespace.clone(),
+        name: collection.name.clone().unwrap_or_default(),
+    })
+}
+
 pub(super) async fn find(
     api: &ObjectApi,
     kinds: &Kinds,
     selection: &Selection,
-) -> Result<Found, ShownError> {
+) -> Result<Source, ShownError> {
     let probes = Vec::from_iter(
         selection
             .0
@@ -71,177 +78,349 @@ pub(super) async fn find(
             .flat_map(|it| collections(kinds, it))
             .map(|it| it.1),
     );
-    let history = History::open(api, &probes).await?;
-    let mut search = Search {
-        history,
-        kinds,
-        objects: BTreeMap::new(),
-        bytes: 0,
-        unread: BTreeMap::new(),
+    let precision = if selection.named().next().is_some() {
+        Precision::Exact
+    } else {
+        Precision::Rough
     };
+    let history = History::open(api, &probes, precision).await?;
+
     // The namespaces are needed if they are gone too, and the definitions explain kinds that cannot be listed.
     let mut patterns = selection.0.clone();
-    patterns.extend(
-        selection
-            .0
-            .iter()
-            .filter(|it| it.namespace.is_some() || it.name.is_none())
-            .map(|it| pattern(ResourceName::NAMESPACES, it.namespace.clone())),
-    );
+    for selected in selection
+        .0
+        .iter()
+        .filter(|it| it.namespace.is_some() || it.name.is_none())
+    {
+        patterns.push(pattern(
+            ResourceName::NAMESPACES,
+            selected.namespace.clone(),
+        ));
+    }
     patterns.extend(selection.named().filter_map(|it| Pattern::contents_of(&it)));
     if patterns.iter().any(|it| it.resource.is_none()) {
         patterns.push(pattern(ResourceName::DEFINITIONS, None));
     }
-    let deleted = search.deleted(&patterns, selection).await?;
-    let (mut outdated, mut others) = (Vec::new(), recreation::Objects::new());
-    for (key, found) in deleted {
-        let is_selected = selection.0.iter().any(|it| it.matches(&key));
-        // The contents are taken from the moment before the deletion, when no finalizer had changed them.
-        if is_selected && let Some(contents) = Pattern::contents_of(&key) {
-            search.add_all_at(&contents, found.revision).await?;
-        }
-        if !is_selected && key.resource.as_str() != ResourceName::NAMESPACES {
-            others.insert(key, kube_objects::Object::Json(found.object));
-        } else if !search.objects.contains_key(&key) {
-            outdated.extend(found.may_be_outdated.then(|| key.clone()));
-            search.add(key, &found.object)?;
-        }
-    }
-    let omitted = recreation::omissions(&others, &Selection::default());
-    others.retain(|key, _| !search.objects.contains_key(key) && !omitted.contains_key(key));
-    let mut found = Found {
-        notes: notes_on(others.into_keys(), kinds),
-        ..Found::default()
-    };
-    if !outdated.is_empty() {
-        found.notes.push(format!(
-            "A change shortly before the deletion may be missing from {}: {}.",
-            pluralize(outdated.len() as u64, "object"),
-            some_of(&outdated)
-        ));
-    }
-    let mut sampled = search.history.unwatched.take();
-    sampled.retain(|it| {
-        probes.iter().any(|probe| probe.resource == *it)
-            && !search.unread.values().any(|unread| unread.contains(it))
+    let first = patterns.iter().flat_map(|it| collections(kinds, it));
+    let first = Searches::from_iter(first.map(|(kind, it)| (it, (kind, history.earliest))));
+    let mut results = search(&history, &first).await;
+    let mut source = Source::default();
+    take_contents(&history, kinds, selection, &mut results, &mut source.notes).await;
+
+    let second = related_searches(&history, kinds, selection, &first, &results.deleted);
+    let revisions = results.deleted.values().map(|it| it.by).collect();
+    let (mut related, clock) =
+        tokio::join!(search(&history, &second), Clock::read(&history, revisions));
+    related.deleted.retain(|key, it| {
+        (key.namespace.is_none() || it.object["metadata"]["ownerReferences"].is_array())
+            && !selection.matches(key)
     });
-    if !sampled.is_empty() {
-        found.extract.limits.push(format!("you may not watch {}, so they were only sampled. Ask an administrator to run this command at once", some_of(&sampled)));
+    let mut bytes = 0;
+    for (key, found) in related.deleted.into_iter().chain(results.deleted) {
+        bytes += found.object.to_string().len();
+        if bytes > Extract::MAX_BYTES {
+            return Err(ShownError::failed(Extract::too_large()));
+        }
+        source
+            .outdated
+            .extend(found.may_be_outdated.then(|| key.clone()));
+        source.deletions.insert(
+            key.clone(),
+            Deletion {
+                after: found.after,
+                by: found.by,
+                time: clock.at(found.by),
+            },
+        );
+        source.objects.insert(key, Object::Json(found.object));
     }
-    for (reason, resources) in search.unread {
-        found.extract.limits.push(format!(
-            "{} were not read, because {reason}",
-            some_of(&resources)
+    source.reach = clock.at_or_after(history.oldest);
+
+    // A deletion that began before the history and has not ended leaves the object itself to copy.
+    for key in selection
+        .named()
+        .filter(|it| Pattern::contents_of(it).is_none())
+    {
+        if let (false, Some(kind)) = (source.objects.contains_key(&key), kinds.of(&key.resource)) {
+            let answer = api.object(&key, &kind.api_version).await?;
+            if is_terminating(answer.body()) {
+                source
+                    .objects
+                    .insert(key, Object::Json(answer.body().clone()));
+            }
+        }
+    }
+
+    let doomed = doomed_dependents(api, kinds, selection, &source.objects).await;
+    for (key, object) in doomed.unwrap_or_else(|Unread(reason)| {
+        source.limits.push(format!(
+            "what still exists of their dependents was not read, because {reason}"
         ));
+        Objects::new()
+    }) {
+        let (after, time) = (history.newest, clock.at(history.newest));
+        source.deletions.insert(
+            key.clone(),
+            Deletion {
+                after,
+                by: after + 1,
+                time,
+            },
+        );
+        source.objects.insert(key, object);
+    }
+
+    let sampled = results
+        .unwatched
+        .iter()
+        .filter(|it| is_selected(selection, it));
+    let sampled = BTreeSet::from_iter(sampled.map(|it| &it.resource));
+    if !sampled.is_empty() {
+        source.limits.push(format!("you may not watch {}, so they were only sampled. Ask an administrator to run this command at once", some_of(&sampled)));
+    }
+    results.unread.retain(|it| is_selected(selection, &it.0));
+    related.unread.retain(|it| second[&it.0].0.is_namespaced);
+    for (unread, what) in [
+        (results.unread, "read"),
+        (related.unread, "searched for dependents"),
+    ] {
+        let mut by_reason = BTreeMap::<_, BTreeSet<_>>::new();
+        for (collection, reason) in unread {
+            by_reason
+                .entry(reason)
+                .or_default()
+                .insert(collection.resource);
+        }
+        for (reason, resources) in by_reason {
+            source.limits.push(format!(
+                "{} were not {what}, because {reason}",
+                some_of(&resources)
+            ));
+        }
     }
     if !kinds.unavailable.is_empty() {
-        found
-            .extract
+        source
             .limits
             .push(format!("{} did not answer", some_of(&kinds.unavailable)));
     }
-    found
-        .extract
-        .objects
-        .extend(search.objects.into_iter().map(|(key, value)| StoredValue {
-            key,
-            etcd_key: String::new(),
-            value,
-        }));
-    found.extract.retain(selection);
-    Ok(found)
+    Ok(source)
 }
 
-/// Describes deletions that the user has not asked to undo, but may have meant.
-fn notes_on(others: impl Iterator<Item = ObjectKey>, kinds: &Kinds) -> Vec<String> {
-    let (mut definitions, separate): (Vec<_>, Vec<_>) =
-        others.partition(|it| it.resource.as_str() == ResourceName::DEFINITIONS);
-    definitions.retain(|it| kinds.of(&ResourceName::new(&it.name, "")).is_none());
-    let mut notes = Vec::new();
-    if !definitions.is_empty() {
-        let names = some_of(definitions.iter().map(|it| format!("crd/{}", it.name)));
-        notes.push(format!("Objects of a kind whose definition is gone cannot be read. Undelete {names} now, and then run this command again."));
-    }
-    if !separate.is_empty() {
-        notes.push(format!("These were deleted separately, and are not included: {}. To include them, use `--all -n NAMESPACE` now.", some_of(&separate)));
-    }
-    notes
-}
-
-impl Search<'_> {
-    async fn deleted(
-        &mut self,
-        patterns: &[Pattern],
-        selection: &Selection,
-    ) -> Result<BTreeMap<ObjectKey, Deleted>, ShownError> {
-        let all = BTreeMap::from_iter(
-            patterns
-                .iter()
-                .flat_map(|it| collections(self.kinds, it))
+/// The objects that still exist, and that the garbage collector will take with a selected object. It waits
+/// for one that is terminating, and cannot act on a kind whose definition is gone.
+async fn doomed_dependents(
+    api: &ObjectApi,
+    kinds: &Kinds,
+    selection: &Selection,
+    deleted: &Objects,
+) -> Result<Objects, Unread> {
+    let may_own = |key: &&ObjectKey| {
+        let is_data =
+            ["secrets", "configmaps", ResourceName::CLAIMS].contains(&key.resource.as_str());
+        selection.matches(key)
+            && !is_data
+            && !recreation::is_always_managed(&key.resource)
+            && key.resource.as_str() != ResourceName::NAMESPACES
+    };
+    let mut owners = Presence::read_all(
+        api,
+        kinds,
+        deleted.keys().filter(may_own).cloned().collect(),
+    )
+    .await?;
+    owners.retain(|key, it| match it {
+        Presence::Absent => key.resource.as_str() == ResourceName::DEFINITIONS,
+        other => *other == Presence::Terminating,
+    });
+    let mut lists = BTreeMap::new();
+    for namespace in BTreeSet::from_iter(owners.keys().map(|it| it.namespace.clone())) {
+        let all = collections(
+            kinds,
+            &Pattern {
+                namespace,
+                ..Pattern::default()
+            },
+        )
+        .into_iter();
+        lists.extend(
+            all.filter(|it| !recreation::is_always_managed(&it.0.resource))
                 .map(|(kind, it)| (it, kind)),
         );
-        let history = &self.history;
-        let mut results = stream::iter(all)
-            .map(|(it, kind)| async move { (history.deleted(kind, &it).await, it) })
+    }
+    let reads = lists.iter().map(async |(collection, kind)| {
+        // The other searches report a kind that cannot be read.
+        let objects = api
+            .list(collection, None, View::Whole)
+            .await?
+            .unwrap_or_default();
+        Ok::<_, ShownError>(Vec::from_iter(
+            objects
+                .into_iter()
+                .map(|it| (collection.key_of(&it), Object::Json(kind.stamp(it)))),
+        ))
+    });
+    let mut objects = Objects::from_iter(
+        futures_util::future::try_join_all(reads)
+            .await?
+            .into_iter()
+            .flatten(),
+    );
+    objects.extend(owners.keys().map(|it| (it.clone(), deleted[it].clone())));
+    let named = owners.into_keys().map(|it| Pattern {
+        resource: Some(it.resource),
+        namespace: it.namespace,
+        name: Some(it.name),
+    });
+    let filter = Filter {
+        selection: &Selection(named.collect()),
+        labels: None,
+        since: None,
+        living: &BTreeSet::new(),
+    };
+    let doomed = recreation::choose(&objects, [].into_iter(), &Deletions::new(), &filter);
+    objects.retain(|key, object| {
+        doomed.contains(key)
+            && deleted
+                .get(key)
+                .is_none_or(|it| recreation::uid_of(it) != recreation::uid_of(object))
+    });
+    Ok(objects)
+}
+
+/// A collection that cannot be read does not stop the others.
+async fn search(history: &History<'_>, searches: &Searches<'_>) -> Results {
+    let mut answers =
+        stream::iter(searches)
+            .map(|(it, (kind, from))| async move {
+                (it.clone(), history.deleted(kind, it, *from).await)
+            })
             .buffer_unordered(SEARCHES);
-        let mut deleted = BTreeMap::new();
-        while let Some((
-            result,
-            Collection {
-                resource,
-                namespace,
-                name,
-                ..
-            },
-        )) = results.next().await
+    let mut results = Results::default();
+    while let Some((collection, answer)) = answers.next().await {
+        match answer {
+            Ok(found) => {
+                results.deleted.extend(found.objects);
+                results
+                    .unwatched
+                    .extend(found.is_watch_forbidden.then_some(collection));
+            }
+            Err(Unread(reason)) => results.unread.push((collection, reason)),
+        }
+    }
+    results
+}
+
+/// Takes the contents of a namespace or a definition from the moment before its deletion, when no finalizer had
+/// changed them.
+async fn take_contents(
+    history: &History<'_>,
+    kinds: &Kinds,
+    selection: &Selection,
+    results: &mut Results,
+    notes: &mut Vec<String>,
+) {
+    let is_direct = |key: &ObjectKey| selection.0.iter().any(|it| it.matches(key));
+    let mut lists = Vec::new();
+    for (key, container) in &results.deleted {
+        if let Some(contents) = Pattern::contents_of(key)
+            && container.after >= history.oldest
         {
-            let key = ObjectKey {
-                resource,
-                namespace,
-                name: name.unwrap_or_default(),
-            };
-            match result? {
-                Ok(found) => deleted.extend(found),
-                Err(reason) if selection.matches(&key) => {
-                    self.unread.entry(reason).or_default().insert(key.resource);
+            for (kind, collection) in collections(kinds, &contents) {
+                let may_match = |it: &Pattern| {
+                    it.resource.as_ref().is_none_or(|it| {
+                        *it == kind.resource
+                            || it.as_str() == ResourceName::NAMESPACES && key.resource != *it
+                    })
+                };
+                // A collection that was not read would only fail again.
+                if (is_direct(key) || selection.0.iter().any(may_match))
+                    && results.unread.iter().all(|it| it.0 != collection)
+                {
+                    lists.push((kind, collection, container.after, container.by));
                 }
-                Err(_) => {}
             }
         }
-        Ok(deleted)
     }
+    let reads = lists
+        .iter()
+        .map(|(kind, it, after, _)| history.at(kind, it, *after));
+    let reads = futures_util::future::join_all(reads).await;
+    let mut contents = BTreeMap::new();
+    for ((_, collection, after, by), read) in lists.into_iter().zip(reads) {
+        match read {
+            Ok(objects) => contents.extend(objects.into_iter().map(|object| {
+                (
+                    collection.key_of(&object),
+                    Deleted {
+                        object,
+                        after,
+                        by,
+                        may_be_outdated: false,
+                    },
+                )
+            })),
+            Err(Unread(reason)) => results.unread.push((collection, reason)),
+        }
+    }
+    contents.retain(|key, _| selection.matches(key));
+    let mut separate = Objects::new();
+    for (key, found) in std::mem::take(&mut results.deleted) {
+        if is_direct(&key) || !selection.matches(&key) {
+            let is_successor = |of: &Deleted| {
+                found.after > of.by
+                    && found.object["metadata"]["uid"] != of.object["metadata"]["uid"]
+            };
+            if contents.get(&key).is_none_or(is_successor) {
+                contents.insert(key, found);
+            }
+        } else if !contents.contains_key(&key) {
+            separate.insert(key, Object::Json(found.object));
+        }
+    }
+    results.deleted = contents;
+    let omitted = recreation::omissions(&separate, &Selection::default());
+    separate.retain(|key, _| !omitted.contains_key(key));
+    if !separate.is_empty() {
+        notes.push(format!("These were deleted separately, and are not included: {}. To include them, use `--all -n NAMESPACE` now.", some_of(separate.keys())));
+    }
+}
 
-    async fn add_all_at(&mut self, pattern: &Pattern, revision: i64) -> Result<(), ShownError> {
-        let all = collections(self.kinds, pattern);
-        let lists = futures_util::future::try_join_all(
-            all.iter()
-                .map(|(kind, it)| self.history.at(kind, it, revision)),
-        )
-        .await?;
-        for ((_, collection), list) in all.into_iter().zip(lists) {
-            match list {
-                Ok(objects) => objects
+/// The searches for what the garbage collector has taken with the selected objects, and for the objects outside
+/// any namespace.
+fn related_searches<'k>(
+    history: &History<'_>,
+    kinds: &'k Kinds,
+    selection: &Selection,
+    done: &Searches<'_>,
+    deleted: &BTreeMap<ObjectKey, Deleted>,
+) -> Searches<'k> {
+    let mut owners = Vec::from_iter(deleted.iter().filter(|it| selection.matches(it.0)));
+    let Some(from) = owners.iter().map(|it| it.1.after).min() else {
+        return Searches::new();
+    };
+    owners.retain(|it| it.0.resource.as_str() != ResourceName::NAMESPACES);
+    let mut namespaces = BTreeSet::from_iter(owners.iter().map(|it| it.0.namespace.as_deref()));
+    if namespaces.len() > MAX_NAMESPACES || namespaces.contains(&None) {
+        namespaces = BTreeSet::from([None]);
+    }
+    let mut searches = Searches::new();
+    for kind in &kinds.all {
+        if kind.resource.is_transient()
+            || recreation::is_always_managed(&kind.resource)
+            || done.contains_key(&kind.collection(None, None))
+        {
+            continue;
+        }
+        if kind.is_namespaced {
+            searches.extend(
+                namespaces
                     .iter()
-                    .try_for_each(|it| self.add(collection.key_of(it), it))?,
-                Err(reason) => drop(
-                    self.unread
-                        .entry(reason)
-                        .or_default()
-                        .insert(collection.resource),
-                ),
-            }
-        }
-        Ok(())
-    }
-
-    fn add(&mut self, key: ObjectKey, object: &Value) -> Result<(), ShownError> {
-        let value = object.to_string().into_bytes();
-        self.bytes += value.len();
-        self.objects.insert(key, value);
-        if self.bytes > Extract::MAX_BYTES {
-            Err(ShownError::failed(Extract::too_large()))
+                    .map(|it| (kind.collection(*it, None), (kind, from))),
+            );
         } else {
-            Ok(())
+            searches.insert(kind.collection(None, None), (kind, history.earliest));
         }
     }
+    searches.retain(|it, _| !done.contains_key(it));
+    searches
 }

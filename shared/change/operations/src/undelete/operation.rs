@@ -11,15 +11,24 @@ use cluster::access::kube_options;
 use engine::command::Continuation;
 use engine::journal::{Outcome, Run};
 use engine::{Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary};
-use kube_objects::{ObjectKey, Pattern, Sealing};
+use jiff::Timestamp;
+use kube_objects::{ObjectKey, Pattern, ResourceName, Selection};
 use kubernetes::KubeTarget;
 use kubernetes::objects::{Kinds, ObjectApi};
 use planner::Refusal;
+use recreation::{Group, Omission, VolumeState};
 
 use super::create::{Create, Verify};
 use super::files::Files;
-use super::plan::{Plan, Presence};
+use super::next_steps::Advice;
+use super::ownership::UNFINISHED;
+use super::plan::{Likeness, Plan};
+use super::presence::{Presence, Presences};
+use super::report::some_of;
 use super::request::{self, Namespaces, Request};
+use super::saved::{Saved, Store};
+use super::source::{Origin, Source};
+use super::volumes::{self, Endangered};
 
 pub struct Undeletion {
     pub(super) context: Context,
@@ -27,14 +36,23 @@ pub struct Undeletion {
     pub(super) kinds: Kinds,
     /// Once the history is saved, `from` names that file.
     pub(super) request: Request,
-    pub(super) saved: Option<PathBuf>,
+    pub(super) origin: Origin,
+    pub(super) reach: Option<Timestamp>,
+    /// The time of the first chosen deletion, if all have one.
+    pub(super) since: Option<Timestamp>,
     pub(super) plan: Plan,
+    pub(super) groups: Vec<Group>,
+    /// The objects outside any namespace that went at about the same time, and are still gone.
+    pub(super) nearby: BTreeSet<ObjectKey>,
+    pub(super) endangered: Vec<Endangered>,
+    /// How to let the deletion of terminating objects end.
+    pub(super) unblocking: Vec<Advice>,
     pub(super) notes: Vec<String>,
     /// Why the source may lack objects.
     pub(super) limits: Vec<String>,
     pub(super) refusals: Vec<Refusal>,
-    /// The default ServiceAccounts that lack their settings, each with the file of its patch.
-    pub(super) patches: Vec<(ObjectKey, PathBuf)>,
+    /// The objects that lack their settings, each with the file of its patch.
+    pub(super) patches: BTreeMap<ObjectKey, PathBuf>,
     /// With the new UID.
     pub(super) created: BTreeMap<ObjectKey, String>,
     /// For each way in which objects differ from their originals, those objects.
@@ -102,15 +120,36 @@ impl Undeletion {
             api,
             kinds: Kinds::default(),
             request,
-            saved: None,
+            origin: Origin::default(),
+            reach: None,
+            since: None,
             plan: Plan::default(),
+            groups: Vec::new(),
+            nearby: BTreeSet::new(),
+            endangered: Vec::new(),
+            unblocking: Vec::new(),
             notes: Vec::new(),
             limits: Vec::new(),
             refusals: Vec::new(),
-            patches: Vec::new(),
+            patches: BTreeMap::new(),
             created: BTreeMap::new(),
             changes: BTreeMap::new(),
         })
+    }
+
+    pub(super) fn store(&self) -> Store {
+        Store {
+            directory: self.context.options.snapshot_dir(),
+            server: self.api.target.server.clone(),
+        }
+    }
+
+    /// The file in which this run has saved the history, for as long as it exists.
+    pub(super) fn saved(&self) -> Option<&PathBuf> {
+        self.request
+            .from
+            .as_ref()
+            .filter(|it| self.origin == Origin::History && it.exists())
     }
 
     async fn make_plan(&mut self, environment: &Environment) -> Result<(), ShownError> {
@@ -119,79 +158,218 @@ impl Undeletion {
             self.request.namespaces =
                 Namespaces::One(self.api.target.client.default_namespace().to_owned());
         }
-        let (selection, files) = (
-            self.request.selection(&self.kinds)?,
-            Files::new(environment),
-        );
+        let selection = self.request.selection(&self.kinds)?;
         if self.request.namespaces != Namespaces::All
             && selection.0.iter().all(|it| it.namespace.is_none())
         {
             self.request.namespaces = Namespaces::OfContext;
         }
-        let extract = match &self.request.from {
-            Some(from) => files.extract(from, &selection).await?,
+        // A disk can be destroyed within seconds, and no search brings it back.
+        self.endangered = volumes::endangered(&self.api, &self.kinds, &selection).await?;
+        for advice in self.volume_warnings(|_| true) {
+            self.context.warn(&advice.to_string());
+        }
+
+        let files = Files::new(environment);
+        let source = match &self.request.from {
+            Some(from) => {
+                let config = self.request.encryption_config.as_deref();
+                files
+                    .read((&self.api, &self.kinds), from, config, &selection)
+                    .await?
+            }
             None => {
                 let _progress = self.context.progress("searching the history", None);
-                let found = super::history::find(&self.api, &self.kinds, &selection).await?;
-                self.notes = found.notes;
-                found.extract
+                super::history::find(&self.api, &self.kinds, &selection).await?
             }
         };
-        let found = BTreeSet::from_iter(extract.objects.iter().map(|it| it.key.clone()));
-        let mut keys = BTreeSet::from_iter(found.iter().cloned().chain(selection.named()));
-        keys.extend(BTreeSet::from_iter(
-            keys.iter().flat_map(ObjectKey::containers),
-        ));
-        // The next compaction can come at any moment, so nothing that can fail or wait goes before this.
-        if self.request.from.is_none() && !found.is_empty() {
-            self.saved = Some(files.save(&extract, &self.context.run().run)?);
-            self.request.from.clone_from(&self.saved);
-        }
-        let presence = Presence::read_all(&self.api, &self.kinds, keys).await?;
-        let exists = |key: &ObjectKey| matches!(presence.get(key), Some(Presence::Exists { .. }));
-        let needs_keys = extract
-            .objects
-            .iter()
-            .any(|it| Sealing::of(&it.value).is_some() && !exists(&it.key));
-        let configs = if needs_keys {
-            files
-                .keys(self.request.encryption_config.as_deref())
-                .await?
-        } else {
-            Vec::new()
-        };
-        self.limits = extract.limits;
-        self.plan = Plan::make(&self.api, &selection, extract.objects, &presence, &configs).await?;
-
-        let unread = Vec::from_iter(
-            self.plan
+        (self.origin, self.reach) = (source.origin, source.reach);
+        let (chosen, presence) = self.plan_from(source, &selection).await?;
+        if self.origin != Origin::Backup {
+            let definitions = self
+                .plan
                 .create
                 .keys()
-                .filter(|it| presence.get(it) == Some(&Presence::Unknown)),
-        );
-        if !unread.is_empty() {
-            self.notes.push(format!(
-                "These could not be read in the cluster, so they may still exist: {}.",
-                super::report::some_of(unread)
-            ));
+                .filter(|it| it.resource.as_str() == ResourceName::DEFINITIONS);
+            self.request.unread_definitions.extend(definitions.cloned());
         }
+
         // A namespace that exists may have been created again without its contents.
         let (present, missing): (Vec<_>, Vec<_>) = selection
             .named()
-            .filter(|it| !found.contains(it))
-            .partition(|it| exists(it) && Pattern::contents_of(it).is_none());
+            .filter(|it| !chosen.contains(it))
+            .partition(|it| presence[it].uid().is_some() && Pattern::contents_of(it).is_none());
         self.plan.existing.extend(present);
-        for (key, state) in &presence {
-            if *state == Presence::Terminating && Pattern::contents_of(key).is_some() {
-                self.refusals.push(self.terminating_refusal(key));
-            }
+        if self.plan.create.is_empty() {
+            self.refusals.extend(self.terminating_refusal());
         }
-        if !missing.is_empty() || found.is_empty() && self.plan.existing.is_empty() {
+        if !missing.is_empty() || chosen.is_empty() && self.plan.existing.is_empty() {
             self.refusals
-                .push(self.not_found_refusal(&missing, files.backups().await));
+                .push(self.not_found_refusal(&files, &selection, &missing).await);
         }
         self.refusals.extend(self.decryption_refusals());
+        if self.steps().is_empty() && self.refusals.is_empty() {
+            self.forget_returned();
+        }
         Ok(())
+    }
+
+    /// Returns the chosen objects, and whether they and the named ones exist.
+    async fn plan_from(
+        &mut self,
+        mut source: Source,
+        selection: &Selection,
+    ) -> Result<(BTreeSet<ObjectKey>, Presences), ShownError> {
+        let chosen = source.choose(&self.request, selection)?;
+        self.nearby = recreation::deleted_nearby(&source.objects, &source.deletions, &chosen);
+        // The next compaction can come at any moment, so nothing that can fail or wait goes before this.
+        if source.origin == Origin::History && !chosen.is_empty() {
+            let is_filtered = self.request.selector.is_some() || self.request.since.is_some();
+            let searches = if is_filtered { &[][..] } else { &selection.0 };
+            self.request.from = Some(self.store().save(Saved::of(
+                &source,
+                chosen.iter().chain(&self.nearby),
+                searches,
+            ))?);
+        }
+        self.since = chosen
+            .iter()
+            .map(|it| source.deletions.get(it)?.time)
+            .min()
+            .flatten();
+        if source.origin != Origin::Backup {
+            self.request.confirmed = Some(chosen.clone());
+        }
+
+        let mut keys = BTreeSet::from_iter(chosen.iter().cloned().chain(selection.named()));
+        keys.extend(BTreeSet::from_iter(
+            keys.iter().flat_map(ObjectKey::containers),
+        ));
+        let sealed = source
+            .undecoded
+            .keys()
+            .filter(|it| !keys.contains(it) && !recreation::is_always_managed(&it.resource));
+        let others = sealed.chain(&self.nearby).cloned().collect();
+        let (presence, mut others) = tokio::try_join!(
+            Presence::read_all(&self.api, &self.kinds, keys),
+            Presence::read_all(&self.api, &self.kinds, others)
+        )?;
+        others.retain(|_, it| it.uid().is_none());
+        self.nearby.retain(|it| others.remove(it).is_some());
+        if !others.is_empty() {
+            source.limits.push(format!("these are gone too, and without their encryption key it is unknown whether the selected objects owned them: {}", some_of(others.keys())));
+        }
+
+        self.plan = Plan::make(
+            (&self.api, &self.kinds),
+            selection,
+            &mut source,
+            &chosen,
+            &presence,
+        )
+        .await?;
+        for (key, patch) in &self.plan.patches {
+            self.patches
+                .insert(key.clone(), self.store().save_patch(patch)?);
+        }
+        self.groups = recreation::groups(&self.plan.create, &source.deletions);
+        self.unblocking = self.plan_unblocking().await?;
+        let notes = self.notes_on(&source, selection, &presence);
+        base::list::add_new(&mut self.notes, source.notes.into_iter().chain(notes));
+        base::list::add_new(&mut self.limits, source.limits);
+        Ok((chosen, presence))
+    }
+
+    /// Searches the history again, now that the server knows the kinds of the definitions, and plans again.
+    pub(super) async fn read_defined_resources(&mut self) -> Result<(), ShownError> {
+        let mut definitions = self.request.unread_definitions.clone();
+        definitions.retain(|it| self.kinds.of(&ResourceName::new(&it.name, "")).is_some());
+        let (selection, from) = (
+            self.request.selection(&self.kinds)?,
+            self.request.from.clone(),
+        );
+        let saved = from.as_deref().map(Saved::read).transpose()?.flatten();
+        let Some(mut source) = saved
+            .filter(|_| !definitions.is_empty())
+            .map(|it| it.into_source(&selection))
+        else {
+            return Ok(());
+        };
+        let mut fresh = super::history::find(&self.api, &self.kinds, &selection).await?;
+        for definition in definitions
+            .iter()
+            .filter(|it| !fresh.objects.contains_key(it))
+        {
+            fresh.limits.push(format!("the resources of {} were not read, because the history no longer reaches its deletion. Name a backup with `--from FILE`", definition.name));
+        }
+        let resources = Selection(
+            definitions
+                .iter()
+                .filter_map(Pattern::contents_of)
+                .collect(),
+        );
+        let found = fresh.choose(&Request::default(), &resources)?;
+        for key in &found {
+            if let (false, Some(object)) =
+                (source.objects.contains_key(key), fresh.objects.remove(key))
+            {
+                source.objects.insert(key.clone(), object);
+                source.deletions.extend(fresh.deletions.remove_entry(key));
+            }
+        }
+        source.limits.append(&mut fresh.limits);
+        source.notes = fresh.notes;
+        source.origin = Origin::History;
+        self.request.confirmed.get_or_insert_default().extend(found);
+        let rejected = std::mem::take(&mut self.plan.rejected);
+        self.plan_from(source, &selection).await?;
+        self.plan.rejected.extend(rejected);
+
+        self.plan
+            .existing
+            .retain(|it| !self.created.contains_key(it));
+        self.request
+            .unread_definitions
+            .retain(|it| !definitions.contains(it));
+        self.checkpoint(StepId::Create)
+    }
+
+    /// Once nothing is left to do, the saved file keeps only the objects of which the cluster has no copy.
+    pub(super) fn forget_returned(&self) {
+        let plan = &self.plan;
+        let Some(path) = self
+            .saved()
+            .filter(|_| plan.rejected.is_empty() && !self.changes.contains_key(UNFINISHED))
+        else {
+            return;
+        };
+        // The user may still want a custom resource that was left out.
+        let managed = plan.omitted.iter().filter(|(key, omission)| {
+            **omission == Omission::Managed || !key.resource.group().contains('.')
+        });
+        let managed = managed.map(|it| it.0);
+        let returned = self
+            .created
+            .keys()
+            .chain(plan.with_likeness(Likeness::Same));
+        let mut keys = BTreeSet::from_iter(
+            returned
+                .chain(managed)
+                .chain(self.patches.keys())
+                .chain(&plan.settled)
+                .cloned(),
+        );
+        for volume in &plan.volumes {
+            if matches!(
+                volume.state,
+                VolumeState::Unused | VolumeState::Reclaimable(_)
+            ) {
+                keys.remove(&volume.claim);
+            }
+        }
+        if let Err(error) = self.store().forget(path, &keys) {
+            self.context.warn(error.message());
+        }
     }
 }
 
@@ -211,6 +389,7 @@ impl Operation for Undeletion {
 
     fn steps(&self) -> Steps<Self> {
         let is_idle = self.plan.create.is_empty()
+            && self.plan.finish.is_empty()
             && self.plan.rejected.is_empty()
             && !self.context.has_begun();
         if is_idle || !self.refusals.is_empty() {

@@ -6,207 +6,319 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base::error::ShownError;
 use futures_util::future::try_join_all;
-use kube_objects::{
-    EncryptionConfig, Object, ObjectKey, Sealing, Selection, StoredValue, Undecryptable,
-};
-use kubernetes::objects::{Kinds, ObjectApi, View};
-use recreation::{Objects, Omission, VolumeState};
+use kube_objects::{Object, ObjectKey, Pattern, ResourceName, Sealing, Selection, Undecryptable};
+use kubernetes::objects::{Collection, Kinds, ObjectApi, View};
+use recreation::helm::{self, Obstacle, Release};
+use recreation::{NewUids, Objects, Omission, Owner, VolumeState};
 use serde_json::Value;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Presence {
-    Absent,
-    Exists {
-        uid: String,
-    },
-    Terminating,
-    /// The user may not read it. A creation then shows whether it exists.
-    Unknown,
-}
+use super::presence::{Presence, Presences};
+use super::source::Source;
+use super::volumes::OldVolume;
+
+/// Each comparison takes a request.
+const MAX_COMPARISONS: usize = 500;
 
 #[derive(Default)]
 pub(super) struct Plan {
     pub create: Objects,
+    /// What an earlier run has created, without its owners or field managers. Each has its present metadata.
+    pub finish: BTreeMap<ObjectKey, (Object, Value)>,
     pub existing: BTreeSet<ObjectKey>,
+    /// The objects that exist and need nothing from their old copy.
+    pub settled: BTreeSet<ObjectKey>,
+    /// Of those that exist again with another UID, the ones that were compared.
+    pub likeness: BTreeMap<ObjectKey, Likeness>,
+    pub patches: Vec<(ObjectKey, Value)>,
     pub omitted: BTreeMap<ObjectKey, Omission>,
     /// With the reason.
     pub rejected: BTreeMap<ObjectKey, String>,
     pub undecrypted: BTreeMap<(Undecryptable, Sealing), Vec<ObjectKey>>,
-    /// Each claim, with the name and the state of its volume.
-    pub volumes: Vec<(ObjectKey, String, VolumeState)>,
+    /// The objects whose deletion has to end first, without those inside one of them.
+    pub terminating: BTreeSet<ObjectKey>,
+    /// What still exists, but names only owners that are gone. The garbage collector will delete it.
+    pub stranded: BTreeSet<ObjectKey>,
+    /// The old claims, whether they return now or not.
+    pub claims: Objects,
+    pub volumes: Vec<OldVolume>,
+    pub releases: Vec<(Release, Obstacle)>,
 }
 
-impl Presence {
-    fn of(object: &Value) -> Self {
-        match (
-            &object["metadata"]["deletionTimestamp"],
-            object["metadata"]["uid"].as_str(),
-        ) {
-            (Value::Null, Some(uid)) => Self::Exists {
-                uid: uid.to_owned(),
-            },
-            _ => Self::Terminating,
-        }
-    }
-
-    pub async fn read(api: &ObjectApi, kinds: &Kinds, key: &ObjectKey) -> Result<Self, ShownError> {
-        let Some(kind) = kinds.of(&key.resource) else {
-            return Ok(Self::Absent);
-        };
-        let answer = api.object(key, &kind.api_version).await?;
-        Ok(match answer.status {
-            200 => Self::of(answer.body()),
-            404 => Self::Absent,
-            _ => Self::Unknown,
-        })
-    }
-
-    /// Makes one list for each resource and namespace with several of the keys.
-    pub async fn read_all(
-        api: &ObjectApi,
-        kinds: &Kinds,
-        keys: BTreeSet<ObjectKey>,
-    ) -> Result<BTreeMap<ObjectKey, Self>, ShownError> {
-        let keys = Vec::from_iter(keys);
-        let groups =
-            keys.chunk_by(|a, b| (&a.resource, &a.namespace) == (&b.resource, &b.namespace));
-        let reads = groups.map(async |keys| {
-            if let [first, _, ..] = keys
-                && let Some(kind) = kinds.of(&first.resource)
-            {
-                let collection = kind.collection(first.namespace.as_deref(), None);
-                if let Ok(list) = api.list(&collection, None, View::Metadata).await? {
-                    let mut found = BTreeMap::from_iter(
-                        list.iter().map(|it| (collection.key_of(it), Self::of(it))),
-                    );
-                    return Ok(Vec::from_iter(
-                        keys.iter()
-                            .map(|it| found.remove(it).unwrap_or(Self::Absent)),
-                    ));
-                }
-            }
-            try_join_all(keys.iter().map(|it| Self::read(api, kinds, it))).await
-        });
-        let states = try_join_all(reads).await?.concat();
-        Ok(keys.into_iter().zip(states).collect())
-    }
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Likeness {
+    Same,
+    Different,
 }
 
 impl Plan {
+    /// Takes the `chosen` objects out of the source.
     pub async fn make(
-        api: &ObjectApi,
+        (api, kinds): (&ObjectApi, &Kinds),
         selection: &Selection,
-        values: Vec<StoredValue>,
-        presence: &BTreeMap<ObjectKey, Presence>,
-        keys: &[EncryptionConfig],
+        source: &mut Source,
+        chosen: &BTreeSet<ObjectKey>,
+        presence: &Presences,
     ) -> Result<Self, ShownError> {
         let (mut plan, mut objects) = (Self::default(), Objects::new());
-        for stored in values {
-            let (decoded, key) = (decode(&stored, keys), stored.key);
-            match (presence.get(&key), decoded) {
-                // A namespace or a definition that was not asked for matters only if it is known to be gone.
-                (state, _) if state != Some(&Presence::Absent) && !selection.matches(&key) => {}
-                (Some(Presence::Exists { .. }), decoded) => {
-                    objects.extend(decoded.ok().flatten().map(|it| (key.clone(), it)));
-                    plan.existing.insert(key);
-                }
-                (_, Ok(Some(object))) => drop(objects.insert(key, object)),
-                (_, Ok(None)) => drop(plan.rejected.insert(
-                    key,
-                    "its stored value is damaged, or is neither protobuf nor JSON".to_owned(),
-                )),
-                (_, Err(problem)) => {
-                    plan.rejected.insert(
-                        key.clone(),
-                        format!(
-                            "it is encrypted with {}, whose keys never leave its plugin",
-                            problem.1
-                        ),
-                    );
-                    plan.undecrypted.entry(problem).or_default().push(key);
-                }
+        let is_in_terminating = |key: &ObjectKey| {
+            key.containers()
+                .any(|it| presence.get(&it) == Some(&Presence::Terminating))
+        };
+        for (key, state) in presence {
+            let (is_chosen, exists) = (chosen.contains(key), state.uid().is_some());
+            if *state == Presence::Terminating && Pattern::contents_of(key).is_some() {
+                plan.terminating.insert(key.clone());
+            }
+            // A namespace or a definition that was not asked for matters only if it is known to have gone.
+            if !is_chosen && *state == Presence::Unknown {
+                continue;
+            }
+            if let Some(object) = source.objects.remove(key) {
+                objects.insert(key.clone(), object);
+            } else if let Some(problem) = source.undecoded.remove(key).filter(|_| !exists) {
+                plan.reject_undecoded(key, problem);
+            }
+            // What is in a terminating namespace is about to go.
+            if is_chosen && exists && !is_in_terminating(key) {
+                plan.existing.insert(key.clone());
             }
         }
         plan.omitted = recreation::omissions(&objects, selection);
+        objects.retain(|key, _| !plan.omitted.contains_key(key));
+        plan.settled.extend(
+            plan.existing
+                .iter()
+                .filter(|it| plan.omitted.contains_key(it))
+                .cloned(),
+        );
         plan.omitted.retain(|key, _| !plan.existing.contains(key));
-        plan.volumes = try_join_all(objects.iter().filter_map(|(key, claim)| {
-            let volume = recreation::volume_of(key, claim)?;
-            let is_returned = objects.contains_key(&volume) && !plan.existing.contains(&volume);
-            (!is_returned).then(|| volume_state(api, key, claim, volume, presence.get(key)))
-        }))
-        .await?;
+
+        let (mut again, mut survivors) = (Objects::new(), Objects::new());
         for (key, object) in objects {
-            if plan.omitted.contains_key(&key) || plan.existing.contains(&key) {
-                continue;
+            if key.resource.as_str() == ResourceName::CLAIMS {
+                plan.claims.insert(key.clone(), object.clone());
             }
-            if presence.get(&key) == Some(&Presence::Terminating) {
-                plan.rejected.insert(
-                    key,
-                    "it is still being deleted, so run this command again once it is gone"
-                        .to_owned(),
-                );
-            } else {
-                plan.create.insert(key, object);
+            match &presence[&key] {
+                _ if is_in_terminating(&key) => drop(plan.create.insert(key, object)),
+                Presence::Exists { uid, .. } if uid == recreation::uid_of(&object) => {
+                    survivors.insert(key, object);
+                }
+                Presence::Exists {
+                    unfinished: Some(metadata),
+                    ..
+                } if needs_finishing(&key, &object, metadata) => {
+                    plan.finish.insert(key, (object, Value::clone(metadata)));
+                }
+                Presence::Exists { .. } => drop(again.insert(key, object)),
+                Presence::Absent | Presence::Terminating | Presence::Unknown => {
+                    drop(plan.create.insert(key, object))
+                }
             }
         }
-        for (key, _, state) in &plan.volumes {
-            if let (Some(claim), VolumeState::Gone) = (plan.create.get_mut(key), state) {
+        plan.read_volumes(api).await?;
+        plan.hold_back(presence);
+        for volume in &plan.volumes {
+            if let (Some(claim), VolumeState::Gone) =
+                (plan.create.get_mut(&volume.claim), &volume.state)
+            {
                 recreation::ask_for_new_volume(claim);
             }
         }
+        plan.compare(api, kinds, &again).await?;
+        plan.find_stranded(api, kinds, survivors).await?;
+        plan.read_releases(api).await?;
         Ok(plan)
     }
-}
 
-fn decode(
-    stored: &StoredValue,
-    keys: &[EncryptionConfig],
-) -> Result<Option<Object>, (Undecryptable, Sealing)> {
-    let Some(sealing) = Sealing::of(&stored.value) else {
-        return Ok(Object::parse(&stored.value));
-    };
-    let mut problem = if sealing.provider == "kms" {
-        Undecryptable::Kms
-    } else {
-        Undecryptable::NoProvider
-    };
-    for config in keys {
-        match config.decrypt(
-            &stored.key.resource,
-            stored.etcd_key.as_bytes(),
-            &stored.value,
-        ) {
-            Ok(plain) => return Ok(Object::parse(&plain)),
-            Err(found) => problem = problem.max(found),
+    fn reject_undecoded(&mut self, key: &ObjectKey, problem: Option<(Undecryptable, Sealing)>) {
+        let reason = match problem {
+            Some(problem) => {
+                let reason = format!(
+                    "it is encrypted with {}, whose keys never leave its plugin",
+                    problem.1
+                );
+                self.undecrypted
+                    .entry(problem)
+                    .or_default()
+                    .push(key.clone());
+                reason
+            }
+            None => "its stored value is damaged, or is neither protobuf nor JSON".to_owned(),
+        };
+        self.rejected.insert(key.clone(), reason);
+    }
+
+    /// Leaves out a volume that has yet to be created with its claim.
+    pub async fn read_volumes(&mut self, api: &ObjectApi) -> Result<(), ShownError> {
+        let is_coming = |volume: ObjectKey| {
+            self.create.contains_key(&volume) && !self.rejected.contains_key(&volume)
+        };
+        let claims = self
+            .claims
+            .iter()
+            .filter(|(key, old)| !recreation::volume_of(key, old).is_some_and(is_coming));
+        let volumes = try_join_all(claims.map(|(key, old)| OldVolume::read(api, key, old))).await?;
+        self.volumes = volumes.into_iter().flatten().collect();
+        Ok(())
+    }
+
+    /// Rejects what is still being deleted, and whatever must not return without it.
+    fn hold_back(&mut self, presence: &Presences) {
+        for key in self.create.keys() {
+            let reason = if let Some(container) =
+                key.containers().find(|it| self.terminating.contains(it))
+            {
+                format!("{container} is still being deleted")
+            } else if presence[key] == Presence::Terminating {
+                self.terminating.insert(key.clone());
+                "it is still being deleted".to_owned()
+            } else if self
+                .volumes
+                .iter()
+                .any(|it| it.claim == *key && it.state == VolumeState::Terminating)
+            {
+                "its volume is still being deleted".to_owned()
+            } else {
+                continue;
+            };
+            self.rejected.insert(key.clone(), reason);
+        }
+        self.reject_dependents(|_| true);
+        self.create
+            .retain(|key, _| !self.rejected.contains_key(key));
+    }
+
+    /// Rejects each object that needs one whose reason `is_obstacle`.
+    pub fn reject_dependents(&mut self, is_obstacle: impl Fn(&str) -> bool) {
+        let mut count = 0;
+        while self.rejected.len() > count {
+            count = self.rejected.len();
+            for (key, needed) in recreation::dependencies(&self.create) {
+                if self.rejected.get(needed).is_some_and(|it| is_obstacle(it)) {
+                    self.rejected
+                        .entry(key.clone())
+                        .or_insert_with(|| format!("it needs {needed}"));
+                }
+            }
         }
     }
-    Err((problem, sealing))
+
+    async fn compare(
+        &mut self,
+        api: &ObjectApi,
+        kinds: &Kinds,
+        again: &Objects,
+    ) -> Result<(), ShownError> {
+        // Those with a patch come first, so that the limit does not cut them off.
+        let mut again = Vec::from_iter(again);
+        again.sort_by_cached_key(|(key, old)| recreation::settings_patch(key, old, None).is_none());
+        again.truncate(MAX_COMPARISONS);
+        let present =
+            try_join_all(again.iter().map(|(key, old)| api.counterpart(key, old))).await?;
+        for ((key, old), new) in again.into_iter().zip(present) {
+            if let Some((new, kind)) = new.zip(kinds.of(&key.resource)) {
+                let differs = recreation::differs(key, old, &new, kind.has_status);
+                self.likeness.insert(
+                    key.clone(),
+                    if differs {
+                        Likeness::Different
+                    } else {
+                        Likeness::Same
+                    },
+                );
+                self.patches.extend(
+                    recreation::settings_patch(key, old, Some(&new)).map(|it| (key.clone(), it)),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// The `survivors` have never been deleted.
+    async fn find_stranded(
+        &mut self,
+        api: &ObjectApi,
+        kinds: &Kinds,
+        survivors: Objects,
+    ) -> Result<(), ShownError> {
+        let old_uids = BTreeSet::from_iter(self.create.values().map(recreation::uid_of));
+        let is_stranded = |object: &Object| {
+            let owners = recreation::all_owners(object);
+            let is_gone = |it: &Owner| {
+                old_uids.contains(it.uid.as_str())
+                    || kinds.of_reference(&it.api_version, &it.kind).is_none()
+            };
+            !owners.is_empty() && owners.iter().all(is_gone)
+        };
+        let mut groups = BTreeSet::new();
+        for (key, old) in survivors {
+            // A deletion with `--cascade=orphan` has removed the references since.
+            if is_stranded(&old)
+                && api
+                    .counterpart(&key, &old)
+                    .await?
+                    .is_some_and(|it| is_stranded(&it))
+            {
+                groups.extend(unserved_groups(kinds, &old));
+                self.stranded.insert(key);
+            } else {
+                self.settled.insert(key);
+            }
+        }
+        // The garbage collector spares them only for as long as it does not know their owner's kind.
+        for (key, object) in &self.create {
+            let is_definition = key.resource.as_str() == ResourceName::DEFINITIONS
+                && groups.contains(ResourceName::new(&key.name, "").group());
+            if is_definition || !unserved_groups(kinds, object).is_disjoint(&groups) {
+                let reason = "with the definition back, the garbage collector would delete objects that still exist";
+                self.rejected.insert(key.clone(), reason.to_owned());
+            }
+        }
+        self.reject_dependents(|_| true);
+        self.create
+            .retain(|key, _| !self.rejected.contains_key(key));
+        Ok(())
+    }
+
+    async fn read_releases(&mut self, api: &ObjectApi) -> Result<(), ShownError> {
+        for release in BTreeSet::from_iter(self.create.values().filter_map(helm::release_of)) {
+            let any = ObjectKey {
+                namespace: Some(release.namespace.clone()),
+                ..ObjectKey::cluster_wide("secrets", "")
+            };
+            let Ok(present) = api
+                .list(&Collection::of(&any, "v1"), None, View::Metadata)
+                .await?
+            else {
+                continue;
+            };
+            let present = Vec::from_iter(present.into_iter().map(Object::Json));
+            let coming = self.create.iter().filter(|(key, _)| {
+                (&key.resource, &key.namespace) == (&any.resource, &any.namespace)
+            });
+            let obstacle = helm::obstacle(&release, coming.map(|it| it.1).chain(&present));
+            self.releases.extend(obstacle.map(|it| (release, it)));
+        }
+        Ok(())
+    }
+
+    pub fn with_likeness(&self, likeness: Likeness) -> impl Iterator<Item = &ObjectKey> {
+        self.likeness
+            .iter()
+            .filter(move |it| *it.1 == likeness)
+            .map(|it| it.0)
+    }
 }
 
-async fn volume_state(
-    api: &ObjectApi,
-    key: &ObjectKey,
-    claim: &Object,
-    volume: ObjectKey,
-    presence: Option<&Presence>,
-) -> Result<(ObjectKey, String, VolumeState), ShownError> {
-    let answer = api.object(&volume, "v1").await?;
-    let (mut uid, mut is_settled, mut has_other_volume) =
-        (None, presence == Some(&Presence::Terminating), false);
-    if let Some(Presence::Exists { uid: found }) = presence {
-        let now = api.object(key, "v1").await?;
-        has_other_volume = now.body()["spec"]["volumeName"] != *volume.name;
-        (uid, is_settled) = (
-            Some(found.as_str()),
-            !has_other_volume && now.body()["status"]["phase"] == "Bound",
-        );
-    }
-    let state = match answer.status {
-        _ if is_settled => VolumeState::Ready,
-        404 => VolumeState::Gone,
-        _ if has_other_volume => VolumeState::Unused,
-        200 => VolumeState::of(answer.body(), key, uid),
-        _ => VolumeState::unread(claim),
-    };
-    Ok((key.clone(), volume.name, state))
+/// The API groups of those of its owners whose kind the server lacks.
+fn unserved_groups(kinds: &Kinds, object: &Object) -> BTreeSet<String> {
+    let mut owners = recreation::all_owners(object);
+    owners.retain(|it| kinds.of_reference(&it.api_version, &it.kind).is_none());
+    owners.iter().map(|it| it.group().to_owned()).collect()
+}
+
+fn needs_finishing(key: &ObjectKey, old: &Object, metadata: &Value) -> bool {
+    let owners = metadata["ownerReferences"].as_array().map_or(0, Vec::len);
+    owners < recreation::owners(key, old).len()
+        || recreation::next_patch(old, metadata, &NewUids::new()).is_some()
 }

@@ -1,23 +1,24 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The plan, the refusals and the report of an undeletion. They name objects, and never show a value.
+//! The plan and the report of an undeletion. They name objects, and never show a value.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::path::{Path, PathBuf};
 
-use base::human::pluralize;
-use base::shell::{join, quote};
+use base::human::{human_age, human_time, pluralize};
 use base::terminal::printable;
 use engine::journal::Outcome;
 use engine::{Report, Summary, Table, exit};
-use kube_objects::{ObjectKey, ResourceName, Undecryptable};
-use model::kubectl_with;
-use planner::{Choice, Refusal, RefusalId};
-use recreation::{Omission, VolumeState};
+use kube_objects::{ObjectKey, Pattern, ResourceName, Selection};
+use recreation::{Group, Omission};
 use serde_json::{Value, json};
 
-use super::{Request, Undeletion};
+use super::Undeletion;
+use super::next_steps::Advice;
+use super::ownership::UNFINISHED;
+use super::plan::Likeness;
+use super::presence::{Presence, Presences};
+use super::source::{Origin, Source};
 
 const SHOWN_NAMES: usize = 3;
 
@@ -46,7 +47,7 @@ fn by_resource<'k>(
     groups
 }
 
-fn counts<'k>(keys: impl IntoIterator<Item = &'k ObjectKey>) -> String {
+pub(super) fn counts<'k>(keys: impl IntoIterator<Item = &'k ObjectKey>) -> String {
     Vec::from_iter(
         by_resource(keys)
             .iter()
@@ -55,144 +56,67 @@ fn counts<'k>(keys: impl IntoIterator<Item = &'k ObjectKey>) -> String {
     .join(", ")
 }
 
-/// Returns the end of the sentence that names a provider, and the remedy. `given` is `--encryption-config`.
-fn decryption_advice(problem: Undecryptable, given: Option<&Path>) -> (String, &'static str) {
-    match (problem, given) {
-        (Undecryptable::Kms, _) => (
-            "whose keys never leave its plugin".to_owned(),
-            "Only an API server can read them. Omit `--from` within minutes of the deletion, or restore the backup onto a spare cluster with that provider.",
-        ),
-        (Undecryptable::NoProvider, None) => (
-            "which was not found".to_owned(),
-            "Add `--encryption-config FILE`, or `--ssh USER@HOST` to use the API server's own file.",
-        ),
-        (Undecryptable::NoProvider, Some(path)) => (
-            format!("which {path:?} does not list for these resources"),
-            "Name the configuration from the time of the backup instead. It must list both the resource and that key.",
-        ),
-        (Undecryptable::WrongKey, None) => (
-            "and the key of that name does not decrypt them".to_owned(),
-            "Add `--encryption-config FILE` with the keys from the time of the backup.",
-        ),
-        (Undecryptable::WrongKey, Some(path)) => (
-            format!("and the key of that name in {path:?} does not decrypt them"),
-            "Name the configuration from the time of the backup instead.",
-        ),
-    }
-}
-
 impl Undeletion {
-    fn kubectl(&self, words: &str) -> String {
-        kubectl_with(&self.context.options.access_flags, words)
-    }
-
-    fn command(&self, request: &Request) -> String {
-        let mut request = request.clone();
-        // The name of a pipe means nothing to a later command.
-        if let Some(path) = &mut request.encryption_config
-            && (!path.is_file() || path.starts_with("/dev/fd") || path == Path::new("/dev/stdin"))
-        {
-            *path = "FILE".into();
-        }
-        self.context.options.command(&request.arguments())
-    }
-
-    fn source(&self) -> String {
-        match (&self.request.from, &self.saved) {
-            (Some(path), None) => printable(&path.to_string_lossy()),
+    pub(super) fn source(&self) -> String {
+        match &self.request.from {
+            Some(path) if self.origin != Origin::History => printable(&path.to_string_lossy()),
             _ => "etcd's history".to_owned(),
         }
     }
 
-    pub(super) fn terminating_refusal(&self, key: &ObjectKey) -> Refusal {
-        let object = join([key.resource.plural(), &key.name]);
-        let remedy = format!(
-            "A deletion cannot be cancelled. Wait for its end, and then undelete. If it hangs, `{}` shows what holds it.",
-            self.kubectl(&format!("describe {object}"))
-        );
-        Refusal::new(
-            RefusalId::StillTerminating,
-            format!("{key} is still terminating, so nothing can be created in it"),
-            remedy,
-        )
-        .with_commands([
-            self.kubectl(&format!("wait --for=delete {object} --timeout=10m")),
-            self.command(&self.request),
-        ])
-    }
-
-    pub(super) fn not_found_refusal(
+    /// `source` has what the plan has not taken.
+    pub(super) fn notes_on(
         &self,
-        missing: &[ObjectKey],
-        mut backups: Vec<(PathBuf, String)>,
-    ) -> Refusal {
-        let subject = if missing.is_empty() {
-            format!("anything for `{}`", self.request.subject())
-        } else {
-            some_of(missing)
-        };
-        let is_history = self.request.from == self.saved;
-        let (sentence, cause) = if is_history {
-            (
-                format!("no deletion of {subject} was found in etcd's history"),
-                if self.limits.is_empty() {
-                    "Check the name and the namespace. If they are right, it is too late: the history lasts five to ten minutes."
-                } else {
-                    "Check the name and the namespace. The history lasts five to ten minutes."
-                },
-            )
-        } else {
-            (
-                format!("{} does not have {subject}", self.source()),
-                "Check the name and the namespace, and that the object existed at that time.",
-            )
-        };
-        backups.retain(|it| Some(&it.0) != self.request.from.as_ref());
-        let next = if backups.is_empty() {
-            "No other backup was found. Name one with `--from FILE`, or search the nodes with `--ssh`."
-        } else {
-            "These files were found, but not opened:"
-        };
-        let choices = backups.into_iter().map(|(path, age)| {
-            Choice::new(
-                format!("A file that is {age} old."),
-                [self
-                    .command(&Request {
-                        from: Some(path),
-                        ..self.request.clone()
-                    })
-                    .into()],
-            )
-        });
-        let remedy = [
-            vec![cause.to_owned()],
-            self.source_notes(),
-            vec![next.to_owned()],
-        ]
-        .concat()
-        .join(" ");
-        Refusal::new(RefusalId::ObjectsNotFound, sentence, remedy).with_choices(choices)
-    }
-
-    pub(super) fn decryption_refusals(&self) -> Vec<Refusal> {
-        let mut refusals = Vec::new();
-        for ((problem, sealing), keys) in &self.plan.undecrypted {
-            // No key can help, so the other objects do not wait for these.
-            if *problem == Undecryptable::Kms && !self.plan.create.is_empty() {
-                continue;
-            }
-            let (cause, remedy) =
-                decryption_advice(*problem, self.request.encryption_config.as_deref());
-            refusals.push(Refusal::new(
-                RefusalId::CannotDecrypt,
-                format!("{} need {sealing}, {cause}", counts(keys)),
-                remedy,
+        source: &Source,
+        selection: &Selection,
+        presence: &Presences,
+    ) -> Vec<String> {
+        let mut notes = Vec::new();
+        let create = &self.plan.create;
+        let outdated = Vec::from_iter(create.keys().filter(|it| source.outdated.contains(it)));
+        if !outdated.is_empty() {
+            let count = pluralize(outdated.len() as u64, "object");
+            notes.push(format!("The history was only sampled for {count}, so the time of deletion is rough, and a change shortly before it may be missing: {}.", some_of(outdated)));
+        }
+        let unread = Vec::from_iter(create.keys().filter(|it| presence[it] == Presence::Unknown));
+        if !unread.is_empty() {
+            notes.push(format!(
+                "These could not be read in the cluster, so they may still exist: {}.",
+                some_of(unread)
             ));
         }
-        refusals
+        let has_all_kinds = selection.0.iter().any(|it| {
+            it.key()
+                .and_then(|it| Pattern::contents_of(&it))
+                .as_ref()
+                .unwrap_or(it)
+                .resource
+                .is_none()
+        });
+        let definitions = source.deletions.keys().filter(|it| {
+            it.resource.as_str() == ResourceName::DEFINITIONS
+                && source.objects.contains_key(it)
+                && self.kinds.of(&ResourceName::new(&it.name, "")).is_none()
+        });
+        let names = some_of(definitions.map(|it| format!("crd/{}", it.name)));
+        if has_all_kinds && !names.is_empty() {
+            notes.push(format!("Objects of a kind whose definition is gone cannot be read. To return those too, undelete {names} next."));
+        }
+        let mut cautions = BTreeMap::<_, Vec<_>>::new();
+        for (key, object) in create {
+            if let Some(caution) = recreation::caution(key, object) {
+                cautions.entry(caution).or_default().push(key);
+            }
+        }
+        notes.extend(
+            cautions
+                .into_iter()
+                .map(|(caution, keys)| format!("{caution}: {}.", some_of(keys))),
+        );
+        notes
     }
 
-    fn source_notes(&self) -> Vec<String> {
+    pub(super) fn source_notes(&self) -> Vec<String> {
         let limits = self.limits.iter().map(|it| {
             format!(
                 "Objects may be missing or outdated in {}: {}.",
@@ -201,52 +125,6 @@ impl Undeletion {
             )
         });
         limits.chain(self.notes.iter().cloned()).collect()
-    }
-
-    /// What the user must know about existing objects, each with the command that it needs.
-    fn remaining_work(&self) -> Vec<(String, Option<String>)> {
-        let mut advice = Vec::new();
-        for (account, file) in &self.patches {
-            let words = join([
-                "-n",
-                account.namespace.as_deref().unwrap_or_default(),
-                "--patch-file",
-                &file.to_string_lossy(),
-            ]);
-            let text = format!(
-                "Kubernetes has created {account} without its settings. Add them, and then restart the pods that use it."
-            );
-            advice.push((
-                printable(&text),
-                Some(self.kubectl(&format!("patch serviceaccount default {words}"))),
-            ));
-        }
-        for (claim, volume, state) in self
-            .plan
-            .volumes
-            .iter()
-            .filter(|it| !self.plan.rejected.contains_key(&it.0))
-        {
-            // The test keeps the command from taking the volume away from any later claim.
-            let release = |uid| {
-                let patch = json!([{"op": "test", "path": "/spec/claimRef/uid", "value": uid}, {"op": "remove", "path": "/spec/claimRef/uid"}]);
-                Some(self.kubectl(&format!(
-                    "patch pv {} --type=json -p {}",
-                    quote(volume),
-                    quote(&patch.to_string())
-                )))
-            };
-            let subject = printable(&format!("The volume {volume} of the claim {}", claim.name));
-            advice.push(match state {
-                VolumeState::Ready => continue,
-                VolumeState::Released(uid) => (format!("{subject} still exists. The new claim is pending until you release it from the old one."), release(uid)),
-                VolumeState::Unknown(uid) => (format!("{subject} could not be read. If it was deleted, its contents do not return. If it was retained, an administrator must release it from the old claim."), release(uid)),
-                VolumeState::Unused => (format!("{subject} is not used, because a new claim has taken that name. To use the old volume, stop the workload, delete the new claim and undelete again."), None),
-                VolumeState::Taken => (format!("{subject} now belongs to another claim, so the new one stays pending."), None),
-                VolumeState::Gone => (format!("{subject} was deleted, and its contents do not return. The claim asks for a new, empty volume. If the storage itself still exists, undelete pv/{} together with the claim.", printable(volume)), None),
-            });
-        }
-        advice
     }
 
     fn rejections(&self) -> Vec<String> {
@@ -261,26 +139,62 @@ impl Undeletion {
         )
     }
 
+    /// Each one is named, because only the user can judge which version is right.
+    fn differing(&self) -> Option<(&'static str, String)> {
+        let names = Vec::from_iter(
+            self.plan
+                .with_likeness(Likeness::Different)
+                .map(|it| printable(&it.to_string())),
+        );
+        (!names.is_empty()).then(|| ("exists again, but differs", names.join(", ")))
+    }
+
     fn facts(&self) -> Vec<(&'static str, String)> {
+        let plan = &self.plan;
         let omitted = |kind| {
-            counts(
-                self.plan
-                    .omitted
-                    .iter()
-                    .filter(|it| *it.1 == kind)
-                    .map(|it| it.0),
-            )
+            plan.omitted
+                .iter()
+                .filter(move |it| *it.1 == kind)
+                .map(|it| it.0)
         };
+        let reach = self
+            .reach
+            .map(|it| format!("{} ({} ago)", human_time(it), human_age(it)));
+        let deleted = match &self.groups[..] {
+            [only] => only.time.map(human_time),
+            _ => None,
+        };
+        let unknown = (self.origin == Origin::History)
+            .then(|| "an unknown time, probably five to ten minutes ago".to_owned());
+        let uncompared = plan
+            .existing
+            .iter()
+            .filter(|it| !plan.likeness.contains_key(it) && !plan.finish.contains_key(it));
         let mut facts = vec![
             ("source", self.source()),
-            ("left to controllers", omitted(Omission::Managed)),
-            ("left out as finished", omitted(Omission::Finished)),
             (
-                "already there, and not compared",
-                counts(&self.plan.existing),
+                "searched at least back to",
+                reach.or(unknown).unwrap_or_default(),
             ),
+            ("deleted at about", deleted.unwrap_or_default()),
+            ("left to controllers", counts(omitted(Omission::Managed))),
+            ("left out as finished", some_of(omitted(Omission::Finished))),
+            (
+                "left out, as it would act again",
+                some_of(omitted(Omission::Repeating)),
+            ),
+            (
+                "created earlier, and now completed",
+                counts(plan.finish.keys()),
+            ),
+            (
+                "exists again, and is equal",
+                counts(plan.with_likeness(Likeness::Same)),
+            ),
+            ("already there, and not compared", counts(uncompared)),
         ];
         facts.retain(|it| !it.1.is_empty());
+        facts.extend(self.differing());
         if self.refusals.is_empty() {
             facts.extend(self.rejections().into_iter().map(|it| ("not returned", it)));
         }
@@ -288,23 +202,52 @@ impl Undeletion {
     }
 
     fn details(&self, field: &str, keys: Vec<&ObjectKey>) -> Value {
+        let group = |it: &Group| json!({"time": it.time, "namespace": it.namespace, "objects": it.keys, "command": self.group_command(it)});
         json!({
             "server": self.api.target.server,
             "source": self.request.from,
+            "searched_back_to": self.reach,
             field: keys,
+            "groups": Vec::from_iter(self.groups.iter().filter(|_| self.request.all).map(group)),
             "existing": self.plan.existing,
+            "differing": Vec::from_iter(self.plan.with_likeness(Likeness::Different)),
+            "deleted_nearby": self.nearby,
             "left_out": Vec::from_iter(self.plan.omitted.keys()),
             "rejected": Vec::from_iter(self.plan.rejected.iter().map(|(key, reason)| json!({"object": key, "reason": reason}))),
             "changes": self.changes,
             "limits": self.limits,
-            "remaining_commands": Vec::from_iter(self.remaining_work().into_iter().filter_map(|it| it.1)),
+            "remaining_commands": Vec::from_iter(self.remaining_work().into_iter().flat_map(|it| it.commands)),
         })
+    }
+
+    fn group_list(&self) -> String {
+        let mut text =
+            "These are separate deletions. Each command returns the objects above it, with what they owned.".to_owned();
+        for group in &self.groups {
+            let time = group
+                .time
+                .map_or("At an unknown time".to_owned(), human_time);
+            let place = group
+                .namespace
+                .as_ref()
+                .map_or("outside any namespace".to_owned(), |it| format!("in {it}"));
+            let kinds = by_resource(&group.keys).into_iter();
+            let names = kinds.map(|(resource, keys)| {
+                format!(
+                    "{} {}",
+                    self.short_name(resource),
+                    some_of(keys.iter().map(|it| &it.name))
+                )
+            });
+            let heading = format!("{time}, {place}: {}", Vec::from_iter(names).join("; "));
+            text += &format!("\n\n{}", Advice::new(heading, [self.group_command(group)]));
+        }
+        text
     }
 
     pub(super) fn describe_plan(&self) -> Summary {
         let (target, create) = (&self.api.target, &self.plan.create);
-        let namespaces =
-            std::collections::BTreeSet::from_iter(create.keys().flat_map(|it| &it.namespace));
+        let namespaces = BTreeSet::from_iter(create.keys().flat_map(|it| &it.namespace));
         let name = |key: &&ObjectKey| match &key.namespace {
             Some(namespace) if namespaces.len() > 1 => format!("{namespace}/{}", key.name),
             _ => key.name.clone(),
@@ -313,37 +256,42 @@ impl Undeletion {
             .into_iter()
             .map(|(resource, keys)| {
                 vec![
-                    resource.to_string(),
+                    printable(self.short_name(resource)),
                     keys.len().to_string(),
                     some_of(keys.iter().map(name)),
                 ]
             });
-        let mut facts = vec![(
-            "cluster",
-            format!(
-                "{} ({})",
-                target.context.as_deref().unwrap_or("this pod's"),
-                target.server
-            ),
-        )];
+        let context = target.context.as_deref().unwrap_or("this pod's");
+        let mut facts = vec![("cluster", format!("{context} ({})", target.server))];
         facts.extend((!namespaces.is_empty()).then(|| ("namespace", some_of(&namespaces))));
         facts.extend(self.facts());
-        let mut notes = self.source_notes();
-        for (text, command) in self.remaining_work() {
-            // Without steps, no report follows that would have the command.
-            notes.push(match command {
-                Some(command) if create.is_empty() => format!("{text} Run `{command}`"),
-                _ => text,
+
+        let mut notes =
+            Vec::from_iter((self.request.all && self.groups.len() > 1).then(|| self.group_list()));
+        notes.extend(self.source_notes());
+        if !self.request.unread_definitions.is_empty() {
+            let names = some_of(self.request.unread_definitions.iter().map(|it| &it.name));
+            notes.push(format!("The resources of {names} can be read only once their definition is back. They return in this run too, so confirm it before the history expires."));
+        }
+        // Without steps, no report follows that would have the commands.
+        let (has_report, early) = (
+            !engine::Operation::steps(self).is_empty(),
+            self.early_advice(),
+        );
+        for advice in self.remaining_work() {
+            let is_for_later = has_report && early.iter().all(|it| it.text != advice.text);
+            notes.push(if is_for_later {
+                advice.text
+            } else {
+                advice.to_string()
             });
         }
-        if create.keys().any(|it| it.resource.as_str() == "jobs.batch") {
-            notes.push("A Job that returns runs again from its beginning.".to_owned());
-        }
-        notes.extend(self.saved.iter().map(|it| format!("The history expires, so the objects were saved for `--from`. Any Secrets in this file are not encrypted: {}", it.display())));
-        let title = match create.len() {
+        notes.extend(self.saved().map(|it| format!("The history expires, so the objects were saved for `--from`. Any Secrets in this file are not encrypted: {}", it.display())));
+        let title = match (create.len(), self.plan.finish.len()) {
             _ if !self.refusals.is_empty() => String::new(),
-            0 => "create nothing".to_owned(),
-            count => format!("create {} again", pluralize(count as u64, "deleted object")),
+            (0, 0) => "create nothing".to_owned(),
+            (0, count) => format!("complete {}", pluralize(count as u64, "object")),
+            (count, _) => format!("create {} again", pluralize(count as u64, "deleted object")),
         };
         Summary {
             schema: "kubectl-etcd/undelete-plan/v1",
@@ -373,30 +321,29 @@ impl Undeletion {
                 ("note", format!("{}: {}", some_of(keys), printable(change)))
             }),
         );
-        let mut next = Vec::new();
-        for (text, command) in self.remaining_work() {
-            next.push(text + &command.map(|it| format!("\n  $ {it}")).unwrap_or_default());
-        }
-        if self.saved.is_some()
-            && self
-                .created
-                .keys()
-                .any(|it| it.resource.as_str() == ResourceName::DEFINITIONS)
-        {
-            next.push(format!("The objects of a kind can be read from the history only now that its definition is back. To return them, run this at once:\n  $ {}", self.command(&Request { from: None, ..self.request.clone() })));
-        }
+        facts.extend(self.differing());
+        let mut next = Vec::from_iter(self.remaining_work().iter().map(Advice::to_string));
         let rejected = self.plan.rejected.len() as u64;
-        if rejected > 0 {
-            next.push(format!(
-                "Once the causes are corrected, this creates the rest:\n  $ {}",
-                self.command(&self.request)
-            ));
+        if self.unblocking.is_empty() && (rejected > 0 || self.changes.contains_key(UNFINISHED)) {
+            next.push(
+                Advice::new(
+                    "Once the causes are corrected, this does the rest:",
+                    [self.command(&self.again())],
+                )
+                .to_string(),
+            );
         }
-        next.extend(
-            self.saved
-                .iter()
-                .map(|it| format!("Delete {} when you no longer need it.", it.display())),
-        );
+        let file = self
+            .request
+            .from
+            .iter()
+            .filter(|it| self.origin != Origin::Backup && it.exists());
+        next.extend(file.map(|it| {
+            format!(
+                "This file still has deleted objects. Delete it when you no longer need them: {}",
+                it.display()
+            )
+        }));
         Report {
             subject: pluralize(self.created.len() as u64, "object"),
             result: if rejected == 0 {
@@ -419,21 +366,5 @@ impl Undeletion {
                 Outcome::Undeleted,
             )
         }
-    }
-}
-
-#[test]
-fn a_configuration_that_was_given_is_not_asked_for() {
-    for problem in [Undecryptable::NoProvider, Undecryptable::WrongKey] {
-        let (cause, remedy) = decryption_advice(problem, Some(Path::new("keys.yaml")));
-        assert!(
-            cause.contains("keys.yaml") && !remedy.contains("Add"),
-            "{cause}. {remedy}"
-        );
-        assert!(
-            decryption_advice(problem, None)
-                .1
-                .contains("Add `--encryption-config")
-        );
     }
 }

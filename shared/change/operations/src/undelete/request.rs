@@ -2,12 +2,15 @@
 
 //! What the user has asked for, in kubectl's terms. A run keeps it in `undelete.json`.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use base::error::ShownError;
 use base::shell::{join, quote};
-use kube_objects::{Pattern, ResourceName, Selection};
+use jiff::Timestamp;
+use kube_objects::{ObjectKey, Pattern, ResourceName, Selection};
 use kubernetes::objects::Kinds;
+use recreation::LabelSelector;
 use serde::{Deserialize, Serialize};
 
 pub(super) const FILE: &str = "undelete.json";
@@ -30,6 +33,13 @@ pub struct Request {
     pub namespaces: Namespaces,
     pub from: Option<PathBuf>,
     pub encryption_config: Option<PathBuf>,
+    pub selector: Option<LabelSelector>,
+    pub since: Option<Timestamp>,
+    /// A saved file can gain objects, and a resumed run creates only these.
+    pub confirmed: Option<BTreeSet<ObjectKey>>,
+    /// The definitions whose resources can be read from the history only once they are back.
+    #[serde(default)]
+    pub unread_definitions: BTreeSet<ObjectKey>,
 }
 
 impl Request {
@@ -69,7 +79,10 @@ impl Request {
             }
         }
         match (self.all, pairs.iter().any(|it| it.1.is_some())) {
-            (true, true) => invalid("`--all` takes no names"),
+            (true, true) => invalid("`--all` and `-l` take no names"),
+            (false, true) if self.namespaces == Namespaces::All => {
+                invalid("`--all-namespaces` takes no names")
+            }
             (false, false) => invalid("a type needs a name or `--all`"),
             _ => Ok(pairs),
         }
@@ -124,7 +137,11 @@ impl Request {
     /// The arguments that select the objects, quoted for a shell.
     pub(super) fn subject(&self) -> String {
         let mut words = Vec::from_iter(self.words.iter().map(String::as_str));
-        words.extend(self.all.then_some("--all"));
+        let selector = self.selector.as_ref().map(LabelSelector::to_string);
+        match &selector {
+            Some(selector) => words.extend(["-l", selector]),
+            None => words.extend(self.all.then_some("--all")),
+        }
         match &self.namespaces {
             Namespaces::One(name) => words.extend(["-n", name]),
             Namespaces::All => words.push("--all-namespaces"),
@@ -135,6 +152,10 @@ impl Request {
 
     pub(super) fn arguments(&self) -> String {
         let mut line = format!("undelete {}", self.subject());
+        line.extend(
+            self.since
+                .map(|it| format!(" --since {}", base::human::human_time(it))),
+        );
         for (flag, path) in [
             ("--from", &self.from),
             ("--encryption-config", &self.encryption_config),
@@ -191,15 +212,20 @@ mod tests {
             request.arguments(),
             "undelete cm/settings -n shop --from /backups/deleted.json"
         );
-        let saved = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/testdata/undelete/deleted.json"
+        let request: Request = serde_json::from_str(include_str!(
+            "../../testdata/undelete/undelete-filtered.json"
+        ))
+        .unwrap();
+        assert_eq!(
+            request.arguments(),
+            "undelete -l app=web -n shop --since 2027-01-04T20:00:00Z"
         );
-        let objects = super::super::files::read_saved(saved.as_ref())
-            .unwrap()
-            .unwrap()
-            .objects;
-        assert_eq!(objects[0].key.to_string(), "configmaps/settings in shop");
-        assert!(kube_objects::Object::parse(&objects[0].value).is_some());
+        assert_eq!(
+            (
+                request.confirmed.unwrap().len(),
+                request.unread_definitions.len()
+            ),
+            (1, 1)
+        );
     }
 }
