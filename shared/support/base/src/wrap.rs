@@ -167,16 +167,21 @@ mod tests {
     }
 
     #[test]
+    #[cfg(unix)]
     fn a_fitted_command_has_the_same_words() {
         let command = r#"  $ kubectl patch 'a b c d e f g h'\''s' -p '[{"op":"test", "path":"/spec/claimRef/uid"}]' --type=json"#;
         let fitted = TextWidth::new(Some(40)).fit(command);
         assert!(fitted.lines().all(|it| it.len() <= 40), "{fitted}");
         let words = |text: &str| {
-            shlex::split(text)
+            let script = text.replacen("$ ", "printf '%s|' ", 1);
+            let output = std::process::Command::new("sh")
+                .args(["-c", &script])
+                .output();
+            String::from_utf8(output.unwrap().stdout)
                 .unwrap()
-                .join("|")
                 .replace(",\n      ", ", ")
         };
+        assert!(words(command).ends_with("|--type=json|"));
         assert_eq!(words(&fitted), words(command));
     }
 
