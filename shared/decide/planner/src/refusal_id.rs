@@ -295,8 +295,8 @@ refusals! {
         "the member's node cannot be reached with the given access",
         "A replacement stops etcd and moves its data, which needs ssh, a Docker engine or a helper pod.";
     StillTerminating "still-terminating":
-        "the deletion of a namespace or a definition has not finished",
-        "The API server creates nothing in it, and the deletion cannot be cancelled.";
+        "the deletion of the objects to undelete has not finished",
+        "Their names are still taken, a terminating namespace accepts no object, and a deletion cannot be cancelled.";
     ObjectsNotFound "objects-not-found":
         "the source of an undeletion does not have the objects",
         "etcd keeps its history for five to ten minutes, and a backup has only what existed then.";

@@ -330,14 +330,18 @@ impl Undeletion {
 
     /// The most urgent comes first.
     pub(super) fn remaining_work(&self) -> Vec<Advice> {
+        [self.remaining_patches(), self.further_work()].concat()
+    }
+
+    /// A script can run these unattended.
+    pub(super) fn remaining_patches(&self) -> Vec<Advice> {
         let mut advice = self.relevant_volume_warnings();
-        advice.extend(
-            self.plan
-                .volumes
-                .iter()
-                .filter_map(|it| self.volume_advice(it)),
-        );
-        advice.extend(self.unblocking.iter().cloned());
+        let volumes = self
+            .plan
+            .volumes
+            .iter()
+            .filter(|it| it.state != VolumeState::Terminating);
+        advice.extend(volumes.filter_map(|it| self.volume_advice(it)));
         for doomed in self.endangered.iter().filter(|it| {
             self.plan.terminating.is_empty()
                 && self.plan.existing.contains(&it.claim)
@@ -361,6 +365,18 @@ impl Undeletion {
             let flags = format!("--patch-file {}", quote(&file.to_string_lossy()));
             advice.push(Advice::new(text, [self.kubectl("patch", [key], &flags)]));
         }
+        advice
+    }
+
+    /// These delete something, wait, or need the user's judgement.
+    pub(super) fn further_work(&self) -> Vec<Advice> {
+        let volumes = self
+            .plan
+            .volumes
+            .iter()
+            .filter(|it| it.state == VolumeState::Terminating);
+        let mut advice = Vec::from_iter(volumes.filter_map(|it| self.volume_advice(it)));
+        advice.extend(self.unblocking.iter().cloned());
         for (release, obstacle) in &self.plan.releases {
             let (name, namespace) = (&release.name, &release.namespace);
             advice.push(match obstacle {

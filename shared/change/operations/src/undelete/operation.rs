@@ -324,7 +324,6 @@ impl Undeletion {
         let rejected = std::mem::take(&mut self.plan.rejected);
         self.plan_from(source, &selection).await?;
         self.plan.rejected.extend(rejected);
-
         self.plan
             .existing
             .retain(|it| !self.created.contains_key(it));

@@ -216,7 +216,8 @@ impl Undeletion {
             "rejected": Vec::from_iter(self.plan.rejected.iter().map(|(key, reason)| json!({"object": key, "reason": reason}))),
             "changes": self.changes,
             "limits": self.limits,
-            "remaining_commands": Vec::from_iter(self.remaining_work().into_iter().flat_map(|it| it.commands)),
+            "remaining_commands": Vec::from_iter(self.remaining_patches().into_iter().flat_map(|it| it.commands)),
+            "further_commands": Vec::from_iter(self.further_work().into_iter().flat_map(|it| it.commands)),
         })
     }
 
