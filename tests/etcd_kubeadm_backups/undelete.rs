@@ -158,6 +158,8 @@ fn obstacles() {
     );
     assert_contains(&site.kubectl("get widgets -n shop"), "9007199254740993");
     site.kubectl("delete crd/widgets.example.com");
+    // The garbage collector learns of a new kind only within 30 seconds.
+    site.kubectl("delete secret/owned -n shop --ignore-not-found");
     undelete(site, "crd/widgets.example.com --yes", 0, &["3 objects"]);
     site.kubectl("get widget big -n shop");
 
