@@ -13,6 +13,10 @@ use serde_json::json;
 
 use crate::site::{IMAGE, KEY, KEY_FILE, OTHER_KEY, Site};
 
+const TAINT: &str = "node-role.kubernetes.io/control-plane:NoSchedule";
+/// kubeadm wrote this before 1.34.
+const CRI_ANNOTATION: &str = "kubeadm.alpha.kubernetes.io/cri-socket=unix:///lab.sock";
+
 fn install_workload(site: &Site) {
     site.kubectl("create namespace store");
     site.kubectl("create secret generic payment-key -n store --from-literal=key=s3cret");
@@ -26,6 +30,35 @@ fn install_workload(site: &Site) {
         "get secret token -n store -o=jsonpath={.data.token}",
         |token| !token.is_empty(),
     );
+}
+
+/// A STAND-IN for Cilium without kube-proxy: its DaemonSet, for no node.
+fn install_network_plugin(site: &Site) {
+    let env = json!([{"name": "KUBERNETES_SERVICE_HOST", "value": site.lab.network().host().to_string()}]);
+    let container = |name| json!([{"name": name, "image": IMAGE, "env": env}]);
+    let pod = json!({"nodeSelector": {"no": "node"}, "initContainers": container("config"), "containers": container("agent")});
+    let labels = json!({"k8s-app": "cilium"});
+    let spec = json!({"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}, "spec": pod}});
+    site.create(&[json!({"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "cilium", "namespace": "kube-system"}, "spec": spec})]);
+}
+
+/// Every node is tainted, so the workload has nowhere to run.
+fn check_control_plane(site: &Site) {
+    site.wait_for(
+        "get pods -n store --no-headers -o=custom-columns=NODE:.spec.nodeName",
+        |nodes| nodes == "<none>\n<none>\n",
+    );
+    let nodes = site.kubectl("describe nodes");
+    for mark in [
+        TAINT,
+        "exclude-from-external-load-balancers",
+        "cri-socket: unix:///lab.sock",
+    ] {
+        assert_eq!(nodes.matches(mark).count(), 3, "{mark}: {nodes}");
+    }
+    let host = site.lab.network().host();
+    let hosts = site.kubectl("get daemonset cilium -n kube-system -o=jsonpath={..env[0].value}");
+    assert_eq!(hosts, format!("{host} {host}"));
 }
 
 fn check_description(site: &Site, backup: &Path) {
@@ -101,6 +134,10 @@ fn finish(site: &Site, report: &str) {
         &site.kubectl("get configmap cluster-info -n kube-public -oyaml"),
         &format!("{}:6443", site.lab.network().host()),
     );
+    if count > 1 {
+        check_control_plane(site);
+        site.kubectl(&format!("taint nodes --all {TAINT}-"));
+    }
     site.kubectl(&format!("run new-{count} -n store --image={IMAGE}"));
     site.kubectl(&format!(
         "wait pod new-{count} -n store --for=condition=Ready --timeout=3m"
@@ -141,6 +178,7 @@ fn from_one_node_to_three_and_back() {
     let first = Site::up("first", 1, None);
     first.encrypt(KEY);
     install_workload(&first);
+    install_network_plugin(&first);
     first.save_backup(&backup);
     first.lab.down().unwrap();
 
@@ -169,18 +207,21 @@ fn from_one_node_to_three_and_back() {
     ));
     assert_eq!(second.user.runs().count(), 0);
     second.write_keys(KEY);
-    finish(
-        &second,
-        &second.user.expect_replace(
-            &moved,
-            0,
-            &[
-                "cluster CA: differs",
-                "service-account key: differs",
-                "label node n2 n3",
-            ],
-        ),
+    second.kubectl(&format!("taint nodes --all {TAINT}"));
+    second.kubectl(&format!(
+        "annotate nodes --all --overwrite {CRI_ANNOTATION}"
+    ));
+    let phrases = [
+        "cluster CA: differs",
+        "service-account key: differs",
+        "Create those Secrets again",
+    ];
+    let report = second.user.expect_replace(&moved, 0, &phrases);
+    assert_lacks(
+        &second.kubectl("get pods -n store -o=jsonpath={.items[*].spec.nodeName}"),
+        "n2",
     );
+    finish(&second, &report);
     second.save_backup(&backup);
     second.lab.down().unwrap();
 

@@ -54,9 +54,43 @@ impl Operator {
     /// Runs etcd-replace, and checks its exit code and that it prints each phrase.
     #[track_caller]
     pub fn replace(&self, arguments: &str, code: i32, phrases: &[&str]) {
-        let output = Output::of(&mut self.command(REPLACE, arguments));
-        println!("$ etcd-replace {arguments}\n{}", output.text());
-        assert!(!output.expect(code, phrases).contains(Style::TOKEN));
+        self.expect(REPLACE, arguments, code, phrases);
+    }
+
+    /// Does the same for either plugin, and returns the output.
+    #[track_caller]
+    pub fn expect(
+        &self,
+        plugin: impl AsRef<OsStr>,
+        arguments: &str,
+        code: i32,
+        phrases: &[&str],
+    ) -> String {
+        let output = Output::of(&mut self.command(plugin, arguments));
+        println!("$ {arguments}\n{}", output.text());
+        output.expect(code, phrases);
+        assert!(!output.text().contains(Style::TOKEN));
+        output.text()
+    }
+
+    /// Cuts the power of all nodes, and waits until every unit is active again.
+    pub fn reboot_all(&self) {
+        for node in 0..self.lab.nodes().len() {
+            self.lab.power_cycle(node).unwrap();
+        }
+        self.wait_until_active();
+    }
+
+    pub fn wait_until_active(&self) {
+        for node in 0..self.lab.nodes().len() {
+            let script = format!(
+                "systemctl is-active {} || ! sleep 1",
+                self.lab.style(node).unit()
+            );
+            lab::within("an active unit", 3 * PATIENCE, || {
+                self.lab.shell(node, &script).map_err(|it| it.to_string())
+            });
+        }
     }
 
     /// Runs a plugin on a node, without any access flag.
@@ -133,7 +167,7 @@ impl Operator {
     pub fn configuration(&self, node: usize) -> String {
         self.shell(
             node,
-            "find /etc ! -name config.yaml.d ! -name 99-kubectl-etcd.yaml ! -path '/etc/ssl/*' ! -type l \
+            "find /etc ! -name config.yaml.d ! -name 99-kubectl-etcd.yaml ! -path '/etc/ssl/*' ! -name k3s.yaml ! -name rke2.yaml ! -type l \
              -printf '%p %u %m\\n' -type f -exec sha256sum {} + | sort",
         )
     }
@@ -183,7 +217,7 @@ impl Operator {
         assert_eq!(written.missing(lab.etcdctl(node)).unwrap(), [""; 0]);
         let seeded = lab.etcdctl(node).args([
             "get",
-            "/registry/",
+            "/registry/lab.",
             "--prefix",
             "--keys-only",
             "--consistency=s",
@@ -199,10 +233,13 @@ impl Operator {
 
     /// Health has no warning, except about the test machine and the repairs just made.
     pub fn assert_healthy(&self) {
+        let is_real = self.lab.style(0).real_binary().is_some();
         eventually("a healthy report", || {
             let report = self.health();
-            let mut findings = lab::items(&report["findings"]);
+            let findings = lab::items(&report["findings"]);
             findings
+                // A real k3s brings its own release of etcd.
+                .filter(|finding| !(is_real && finding["id"] == "version-data-inconsistency"))
                 .find(|finding| lab::is_problem(finding))
                 .map_or(Ok(()), |finding| Err(format!("{finding:#}")))
         });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Faults that are particular to RKE2 and k3s. Both are STAND-INS that run a real etcd.
+//! Faults that are particular to RKE2 and k3s. See `rancher` for which programs run.
 
 use std::time::Duration;
 
@@ -13,9 +13,11 @@ use serde_json::Value;
 use crate::operator::{Operator, REPLACE};
 
 const REFUSED: i32 = 3;
+/// The process that has etcd's database: RKE2's pod, the stand-in's child, or a real k3s.
+const ETCD_PROCESS: &str = "'^(etcd --config|k3s server --config|/usr/local/bin/k3s server)'";
 
 /// Waits until the report has this finding.
-fn report_with(operator: &Operator, id: &str) -> Value {
+pub fn report_with(operator: &Operator, id: &str) -> Value {
     lab::within(id, Duration::from_secs(60), || {
         let report = operator.health();
         match ids(&report).contains(&id) {
@@ -25,13 +27,13 @@ fn report_with(operator: &Operator, id: &str) -> Value {
     })
 }
 
-fn ids(report: &Value) -> Vec<&str> {
+pub fn ids(report: &Value) -> Vec<&str> {
     lab::items(&report["findings"])
         .flat_map(|it| it["id"].as_str())
         .collect()
 }
 
-fn run_printed(operator: &Operator, command: &str) {
+pub fn run_printed(operator: &Operator, command: &str) {
     match command
         .strip_prefix("kubectl etcd-replace ")
         .or(command.strip_prefix("kubectl-etcd_replace "))
@@ -102,7 +104,7 @@ fn rke2_is_diagnosed_and_removed() {
         let restart = "systemctl restart rke2-server";
         operator.shell(
             1,
-            &format!("mkdir {credentials}; touch {credentials}/passwd; {restart} || true"),
+            &format!("echo x >{credentials}/passwd; touch -d 1hour {credentials}/passwd; {restart} || true"),
         );
         let findings = operator.health()["findings"].to_string();
         operator.shell(1, &format!("rm -r {credentials}; {restart}"));
@@ -213,8 +215,9 @@ fn cure_full_database(name: &str, style: Style) {
         // The workload keeps writing, although each start disarms an alarm.
         let _ = operator.lab.fill(30..31);
         // That write waits while the servers are down, so one look after it would miss every restart.
-        let wait = r#"timeout 20 sh -c "while pgrep -f '^(etcd|k3s server) --config'; do sleep 0.2; done""#;
-        operator.lab.shell(2, wait).map_err(|it| it.to_string())
+        let wait =
+            format!(r#"timeout 20 sh -c "while pgrep -f {ETCD_PROCESS}; do sleep 0.2; done""#);
+        operator.lab.shell(2, &wait).map_err(|it| it.to_string())
     });
     let report = operator.health();
     assert_eq!(ids(&report)[0], "alarm-nospace", "{:#}", report["findings"]);
@@ -224,7 +227,7 @@ fn cure_full_database(name: &str, style: Style) {
         operator.shell(
             node,
             &format!(
-                "grep '\"max-wals\": 7' {}/config && systemctl start {}",
+                "grep 'max-wals.*: 7' {}/config && systemctl start {}",
                 style.data_dir(),
                 style.unit()
             ),
@@ -277,14 +280,14 @@ fn a_full_rke2_database_with_a_corrupt_member_is_cured() {
 }
 
 /// Cuts the power of all servers at once, and damages the databases of the first two.
-fn lose_two_members(operator: &Operator) {
+pub fn lose_two_members(operator: &Operator) {
     let lab = &operator.lab;
     std::thread::scope(|scope| {
         for node in 0..3 {
             scope.spawn(move || {
                 let database = format!("{}/member/snap/db", lab.style(node).data_dir());
                 let damage = format!("dd if=/dev/urandom of={database} bs=8k count=1 conv=notrunc");
-                let freeze = "pkill -STOP -f '^(etcd|k3s server) --config' || true";
+                let freeze = format!("pkill -STOP -f {ETCD_PROCESS} || true");
                 operator.shell(node, &format!("{freeze}; test {node} = 2 || {damage}"));
                 lab.power_cycle(node).unwrap();
             });
@@ -308,11 +311,13 @@ fn prepare_restore(operator: &Operator) -> String {
         output.code == Some(REFUSED)
             && text.contains("must now restore it")
             && !text.contains(Style::TOKEN)
+            && !text.contains("-tmp")
     );
     text
 }
 
-fn follow_restore_steps(operator: &Operator, text: &str) {
+/// Runs the printed commands on their nodes, and then the printed `resume`.
+pub fn run_restore_steps(operator: &Operator, text: &str) {
     let (lab, mut node) = (&operator.lab, None);
     for line in text.replace("&&\n", "&&").lines().map(str::trim) {
         match line.strip_prefix("$ ") {
@@ -336,6 +341,11 @@ fn follow_restore_steps(operator: &Operator, text: &str) {
             }
         }
     }
+}
+
+pub fn follow_restore_steps(operator: &Operator, text: &str) {
+    let lab = &operator.lab;
+    run_restore_steps(operator, text);
     lab.wait_healthy().unwrap();
     for node in 0..3 {
         assert_eq!(
@@ -347,7 +357,7 @@ fn follow_restore_steps(operator: &Operator, text: &str) {
             3
         );
         let kept = format!(
-            "ls {}[.-][bo]*/member/snap/db >&2 && find /etc/systemd /var/lib -ignore_readdir_race -name '*kubectl-etcd*'",
+            "ls {}.before-*/member/snap/db >&2 && find /etc/systemd /var/lib -ignore_readdir_race -name '*kubectl-etcd*'",
             lab.style(node).data_dir()
         );
         assert_eq!(operator.shell(node, &kept), "");

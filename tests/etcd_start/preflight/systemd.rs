@@ -331,12 +331,13 @@ fn an_interrupted_trial_leaves_nothing_behind() {
 }
 
 #[test]
-fn only_the_files_of_k3s_and_rke2_are_checked() {
+fn k3s_and_rke2_pass_until_a_file_changes() {
     for (name, style) in [("ahead-k3s", Style::K3s), ("ahead-rke2", Style::Rke2)] {
         let lab = ServiceLab::up(name, &[style; 3]).unwrap();
         let site = Site::new(Cluster::Services(Box::new(lab)), "");
         let operator = &site.operators[0];
-        operator.health("preflight n2").assert_exit(1, &[]);
+        operator.health("preflight n2").assert_exit(0, &[]);
+        site.shell("sleep 1; cd /etc/rancher/*; mkdir config.yaml.d");
         let forecast = operator.preflight("n2").json();
         let unchecked = items(&forecast["nodes"][0]["members"][0]["unchecked"]);
         assert_eq!(

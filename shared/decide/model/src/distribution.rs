@@ -43,6 +43,19 @@ impl Distribution {
             && node(one).is_some_and(|name| name == other || Some(name) == node(other))
     }
 
+    /// What a plan must say about the tests of its steps.
+    pub fn test_note(self) -> Option<&'static str> {
+        match self {
+            Self::Rke2 => {
+                Some("Repairing RKE2 is experimental. It was tested against stand-ins only.")
+            }
+            Self::K3s => Some(
+                "Repairing k3s is experimental. It was tested on k3s 1.22 without agents, and on stand-ins.",
+            ),
+            _ => None,
+        }
+    }
+
     pub fn name(self) -> &'static str {
         match self {
             Self::Kubeadm => "kubeadm",

@@ -2,14 +2,18 @@
 
 //! Decides whether a cluster's API servers could use a backup. A restore and `preflight` both ask here.
 
+mod rancher;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use kube_objects::{EncryptionConfig, Profile, Sealing, Undecryptable, ValueGroup};
+use kube_objects::{EncryptionConfig, Node, Profile, Sealing, Undecryptable, ValueGroup};
 use serde::Serialize;
+
+pub use self::rancher::{Server, Token, TokenUse};
+use crate::nodes::is_outside;
 
 /// The settings of one API server. An empty list means that its file was not read.
 #[derive(Clone, Default)]
@@ -23,6 +27,18 @@ pub struct ApiServer {
     pub ca_fingerprints: Vec<String>,
     pub token_key_ids: Vec<String>,
     pub service_range: Option<String>,
+    pub pod_range: PodRange,
+    /// Set on RKE2 and k3s, whose restore replaces the CAs and the keys with those in the backup.
+    pub server: Option<Server>,
+}
+
+/// The range from which the controller manager on the API server's node gives each Node its own.
+#[derive(Clone, Default)]
+pub enum PodRange {
+    #[default]
+    Unknown,
+    Unused,
+    Of(String),
 }
 
 #[derive(Clone, Default)]
@@ -54,6 +70,8 @@ pub enum Aspect {
     Ca,
     ServiceAccountKey,
     ServiceRange,
+    PodRange,
+    ServerToken,
 }
 
 /// From the best to the worst.
@@ -89,6 +107,8 @@ impl Aspect {
             Self::Ca => "cluster CA",
             Self::ServiceAccountKey => "service-account key",
             Self::ServiceRange => "service range",
+            Self::PodRange => "pod range",
+            Self::ServerToken => "server token",
         }
     }
 
@@ -144,13 +164,15 @@ pub fn compare(backup: &Profile, servers: &[ApiServer], unread: &[String]) -> Ve
         });
     }
     for server in servers {
-        let mut found = encryption(backup, server);
-        found.extend([
-            version(backup, server),
-            ca(backup, server),
-            token_key(backup, server),
-            service_range(backup, server),
-        ]);
+        let mut found = match &server.server {
+            Some(own) => own.compare(backup, &server.definition),
+            None => [
+                encryption(backup, server),
+                vec![ca(backup, server), token_key(backup, server)],
+            ]
+            .concat(),
+        };
+        found.extend([version(backup, server), service_range(backup, server)]);
         if server.prefix.trim_matches('/') != backup.prefix.trim_matches('/') {
             found.push(Aspect::Prefix.unreadable(
                 format!(
@@ -171,7 +193,7 @@ pub fn compare(backup: &Profile, servers: &[ApiServer], unread: &[String]) -> Ve
                 } == check
             };
             match checks.iter_mut().find(is_same) {
-                Some(known) => known.nodes.push(server.node.clone()),
+                Some(known) => base::list::add_new(&mut known.nodes, [server.node.clone()]),
                 None => checks.push(Check {
                     nodes: vec![server.node.clone()],
                     ..check
@@ -183,6 +205,9 @@ pub fn compare(backup: &Profile, servers: &[ApiServer], unread: &[String]) -> Ve
         if check.remedy.is_none() && unread.is_empty() && check.nodes.len() == servers.len() {
             check.nodes.clear();
         }
+    }
+    if !servers.is_empty() && backup.nodes.iter().any(|it| !it.pod_ranges.is_empty()) {
+        checks.push(pod_range(backup, servers));
     }
     checks.sort_by_key(|it| it.aspect);
     checks
@@ -322,7 +347,7 @@ fn ca(backup: &Profile, server: &ApiServer) -> Check {
 fn token_key(backup: &Profile, server: &ApiServer) -> Check {
     let aspect = Aspect::ServiceAccountKey;
     if backup.token_key_ids.is_empty() {
-        aspect.check(Outcome::NotChecked, "no stored token could be read. With another key, pods that kept running need a restart")
+        aspect.check(Outcome::NotChecked, "no token is stored, or the Secrets were not decrypted, as in a file on a node. With another key, pods that kept running need a restart")
     } else if server.token_key_ids.is_empty() {
         aspect.check(Outcome::NotChecked, "no public key was found")
     } else if backup
@@ -368,5 +393,43 @@ fn service_range(backup: &Profile, server: &ApiServer) -> Check {
         aspect.check(Outcome::Differs, format!(
             "the backup has {stored}, and the API server {range}. Services keep their addresses, so pods may reach neither the API server nor DNS. Install the cluster with the old range"
         ))
+    }
+}
+
+/// The Nodes of the backup whose pod range keeps a controller manager from starting (`range_allocator.go`).
+pub fn outside_pod_range<'a>(backup: &'a Profile, servers: &[ApiServer]) -> Vec<&'a str> {
+    let is_rejected = |node: &&Node| {
+        servers
+            .iter()
+            .any(|it| matches!(&it.pod_range, PodRange::Of(range) if is_outside(node, range)))
+    };
+    Vec::from_iter(
+        backup
+            .nodes
+            .iter()
+            .filter(is_rejected)
+            .map(|it| it.name.as_str()),
+    )
+}
+
+fn pod_range(backup: &Profile, servers: &[ApiServer]) -> Check {
+    let aspect = Aspect::PodRange;
+    let range = servers.iter().find_map(|it| match &it.pod_range {
+        PodRange::Of(range) => Some(range.as_str()),
+        _ => None,
+    });
+    let outside = outside_pod_range(backup, servers);
+    if servers
+        .iter()
+        .all(|it| matches!(it.pod_range, PodRange::Unknown))
+    {
+        aspect.check(Outcome::NotChecked, "no controller manager was found")
+    } else if let (Some(range), Some(first)) = (range, outside.first()) {
+        let count = base::human::pluralize(outside.len() as u64, "Node");
+        aspect.check(Outcome::Differs, format!(
+            "{range} does not cover {count} of the backup, such as {first}. The controller manager exits until those are deleted, and the network plugin keeps the old range. Install the cluster with the old range"
+        ))
+    } else {
+        aspect.check(Outcome::Matches, range.unwrap_or_default())
     }
 }

@@ -16,6 +16,7 @@ mod lineage;
 mod logged;
 mod loss;
 mod membership;
+pub mod nodes;
 mod restored;
 mod retired;
 #[cfg(test)]

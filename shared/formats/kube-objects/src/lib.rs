@@ -7,18 +7,22 @@
 mod decryption;
 mod extract;
 mod key;
+mod node;
 pub mod object;
 pub mod pem;
 mod profile;
 mod sealed;
 mod selection;
+mod token;
 mod wire;
 
 #[cfg(feature = "decryption")]
 pub use decryption::{EncryptionConfig, Undecryptable};
 pub use extract::{Extract, StoredValue};
 pub use key::{DEFAULT_PREFIX, ObjectKey, ResourceName};
+pub use node::Node;
 pub use object::{FIELD_MANAGER, Object};
-pub use profile::{Decryptor, Node, Profile, ValueGroup};
+pub use profile::{Decryptor, Profile, ValueGroup};
 pub use sealed::Sealing;
 pub use selection::{Pattern, Selection};
+pub use token::{BootstrapKey, ServerToken};

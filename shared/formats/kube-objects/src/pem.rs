@@ -6,7 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use sha2::{Digest as _, Sha256};
 
-fn digests(text: &str, label: &str) -> Vec<[u8; 32]> {
+pub(crate) fn digests(text: &str, label: &str) -> Vec<[u8; 32]> {
     let begin = format!("-----BEGIN {label}-----");
     let bodies = text
         .split(&begin)

@@ -10,8 +10,9 @@ use etcd_files::contents::visit_records;
 use etcd_files::format::value_digest;
 use serde::{Deserialize, Serialize};
 
+use crate::token::ca_hashes;
 use crate::wire::Message;
-use crate::{DEFAULT_PREFIX, ObjectKey, ResourceName, Sealing, pem};
+use crate::{BootstrapKey, DEFAULT_PREFIX, Node, ObjectKey, ResourceName, Sealing, pem};
 
 /// The ConfigMaps in which kubeadm keeps a cluster's address and CA.
 const SETTINGS: [(&str, &str); 3] = [
@@ -37,6 +38,10 @@ pub struct Profile {
     /// The image tags of the API servers.
     pub server_versions: BTreeSet<String>,
     pub ca_fingerprints: Vec<String>,
+    /// The names by which a token of RKE2 or k3s can refer to that CA.
+    pub ca_hashes: Vec<String>,
+    /// Only RKE2 and k3s store these.
+    pub bootstrap_keys: Vec<BootstrapKey>,
     pub service_range: Option<String>,
     /// The address of the Service `kubernetes`, which is the first in the range.
     pub service_address: Option<String>,
@@ -46,15 +51,9 @@ pub struct Profile {
     /// The data of kubeadm's ConfigMaps, which only a restore needs.
     #[serde(skip)]
     pub settings: BTreeMap<ObjectKey, BTreeMap<String, String>>,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Node {
-    pub name: String,
-    pub kubelet_version: String,
-    pub is_control_plane: bool,
+    /// The workloads that are given the API server's host, because they cannot use its Service. Cilium is one.
     #[serde(skip)]
-    pub has_role_taint: bool,
+    pub fixed_api_hosts: BTreeMap<ObjectKey, String>,
 }
 
 /// The current values of one resource that are encrypted in one way.
@@ -94,13 +93,17 @@ impl Profile {
             BTreeMap::<_, Tally>::new(),
         );
         visit_records(path, &mut |revision, key, value| {
+            let value = value.filter(|_| current.get(&value_digest(key)) == Some(&revision));
+            // An empty value is only a lock.
+            if value.is_some_and(|it| !it.is_empty()) {
+                profile.bootstrap_keys.extend(BootstrapKey::parse(key));
+            }
             if let Some(value) = value
-                && current.get(&value_digest(key)) == Some(&revision)
                 && groups.len() <= MAX_GROUPS
                 && let Some(object) = ObjectKey::parse(&profile.prefix, key)
             {
                 let sealing = Sealing::of(value);
-                profile.add(&object, || match sealing {
+                profile.add(&object, value, || match sealing {
                     Some(_) => decrypt(&object.resource, key, value).unwrap_or_default(),
                     None => value.to_vec(),
                 });
@@ -162,7 +165,7 @@ impl Profile {
         all
     }
 
-    fn add(&mut self, key: &ObjectKey, plain: impl Fn() -> Vec<u8>) {
+    fn add(&mut self, key: &ObjectKey, stored: &[u8], plain: impl Fn() -> Vec<u8>) {
         let text_at = |path: &[u32]| {
             Some(Message::stored(&plain()).at(path).text().to_owned()).filter(|it| !it.is_empty())
         };
@@ -186,24 +189,18 @@ impl Profile {
                     .last_written
                     .max(Message::stored(&plain()).at(&[2, 4, 1]).number())
             }
-            ("nodes", _, name) => self.nodes.push(Node {
-                name: name.to_owned(),
-                // status.nodeInfo.kubeletVersion
-                kubelet_version: text_at(&[3, 7, 7]).unwrap_or_default(),
-                // spec.taints.key
-                has_role_taint: Message::stored(&plain())
-                    .at(&[2])
-                    .entries(5)
-                    .any(|(key, _)| key.starts_with("node-role.kubernetes.io/")),
-                is_control_plane: Message::stored(&plain()).at(&[1]).entries(11).any(
-                    |(label, _)| {
-                        matches!(
-                            label.strip_prefix("node-role.kubernetes.io/"),
-                            Some("control-plane" | "controlplane" | "master")
-                        )
-                    },
-                ),
-            }),
+            ("nodes", _, name) => self.nodes.push(Node::parse(name, stored, &plain())),
+            (resource @ ("daemonsets.apps" | "deployments.apps"), ..) => {
+                let (value, template) =
+                    (plain(), if resource == "daemonsets.apps" { 2 } else { 3 });
+                // spec.template.spec.containers.env
+                let containers = Message::stored(&value).at(&[2, template, 2]).all(2);
+                for (name, host) in containers.flat_map(|it| it.entries(7)) {
+                    if name == "KUBERNETES_SERVICE_HOST" && !host.is_empty() {
+                        self.fixed_api_hosts.insert(key.clone(), host.to_owned());
+                    }
+                }
+            }
             // spec.containers.image
             ("pods", "kube-system", name) if name.starts_with("kube-apiserver-") => {
                 let image = text_at(&[2, 2, 2])
@@ -222,8 +219,9 @@ impl Profile {
             // spec.clusterIP
             ("services", "default", "kubernetes") => self.service_address = text_at(&[2, 3]),
             ("configmaps", "kube-system", "kube-root-ca.crt") => {
-                self.ca_fingerprints =
-                    pem::fingerprints(&data().remove("ca.crt").unwrap_or_default())
+                let file = data().remove("ca.crt").unwrap_or_default();
+                (self.ca_fingerprints, self.ca_hashes) =
+                    (pem::fingerprints(&file), ca_hashes(&file));
             }
             ("configmaps", namespace, name) if SETTINGS.contains(&(namespace, name)) => {
                 drop(self.settings.insert(key.clone(), data()))

@@ -2,9 +2,18 @@
 
 //! Reads single fields of a protobuf message. A message that is invalid has no further fields.
 
-use prost::encoding::{WireType, decode_key, decode_varint};
+use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 
 pub(crate) const MAGIC: &[u8] = b"k8s\0";
+
+/// A field that holds text, bytes or a message.
+pub(crate) fn encode(number: u32, payload: &[u8]) -> Vec<u8> {
+    let mut field = Vec::new();
+    encode_key(number, WireType::LengthDelimited, &mut field);
+    encode_varint(payload.len() as u64, &mut field);
+    field.extend(payload);
+    field
+}
 
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Message<'a>(pub &'a [u8]);
@@ -55,6 +64,11 @@ impl<'a> Message<'a> {
         path.iter().fold(self, |message, number| {
             message.all(*number).next().unwrap_or_default()
         })
+    }
+
+    pub fn without(self, numbers: &[u32]) -> Vec<u8> {
+        let kept = self.fields().filter(|it| !numbers.contains(&it.number));
+        kept.flat_map(|it| it.encoded).copied().collect()
     }
 
     pub fn text(self) -> &'a str {

@@ -17,6 +17,8 @@ pub struct BackupFacts<'a> {
     ca_fingerprints: &'a [String],
     service_range: Option<&'a str>,
     encryption: Vec<Encrypted<'a>>,
+    /// Whether it is a backup of RKE2 or k3s, which has its CAs and keys.
+    needs_server_token: bool,
     #[serde(skip)]
     profile: &'a Profile,
 }
@@ -47,6 +49,7 @@ impl<'a> BackupFacts<'a> {
             ca_fingerprints: &profile.ca_fingerprints,
             service_range: profile.service_range.as_deref(),
             encryption: profile.values.iter().filter_map(encrypted).collect(),
+            needs_server_token: !profile.bootstrap_keys.is_empty(),
             profile,
         }
     }
@@ -94,13 +97,21 @@ impl<'a> BackupFacts<'a> {
         if self.ca_fingerprints.is_empty() {
             lines.push(format!("CA: {unknown}"));
         }
+        if self.needs_server_token {
+            lines.push("needs the server token of its RKE2 or k3s cluster, which decrypts the CAs and keys in it".to_owned());
+        }
+        let verb = if self.needs_server_token {
+            "uses"
+        } else {
+            "needs"
+        };
         for (sealing, groups) in self.profile.encrypted() {
             lines.push(format!(
-                "needs {sealing} for {}",
+                "{verb} {sealing} for {}",
                 ValueGroup::describe(&groups)
             ));
         }
-        if self.encryption.is_empty() {
+        if self.encryption.is_empty() && !self.needs_server_token {
             lines.push("needs no encryption key".to_owned());
         }
         lines

@@ -2,11 +2,12 @@
 """A STAND-IN for `k3s server` and `rke2 server`, selected by the name it is run under.
 
 It runs a real etcd and decides from the files on disk whether to restart, join or create a
-cluster. It has no Kubernetes or container runtime, and it compares no certificates.
+cluster. It keeps its CAs in etcd under a key that is derived from its token, but does not encrypt them.
+It has no Kubernetes or container runtime. Where k3s 1.22 was stricter than today's source, it follows 1.22.
 The comments cite k3s at cd1fadb and RKE2 at 6ce1a80. Its probes run three times as often.
 If /run/ready-delay exists, it reports readiness that many seconds after etcd has started.
 """
-import contextlib, ctypes, fcntl, glob, http.server, json, os, secrets, shutil, signal, socket, ssl
+import base64, contextlib, ctypes, fcntl, glob, hashlib, http.server, json, os, secrets, shutil, signal, socket, ssl
 import subprocess, sys, threading, time, urllib.request
 from pathlib import Path
 
@@ -14,10 +15,14 @@ PROGRAM = Path(sys.argv[0]).name
 # Neither distribution puts an etcd binary on the PATH.
 ETCD = "/usr/lib/stand-in/etcd"
 HOST = socket.gethostname()
+EMBEDDED, ENDING = [], threading.Event()
 
 
 def fatal(message):
+    ENDING.set()
     print(time.strftime('time="%Y-%m-%dT%H:%M:%SZ"', time.gmtime()), f'level=fatal msg="{message}"', flush=True)
+    for etcd in EMBEDDED:
+        etcd.kill()
     os._exit(1)
 
 
@@ -45,12 +50,16 @@ def read_settings():
     return found | {"etcd-arg": dict(it.split("=") for it in etcd_args)}
 
 
+if sys.argv[1] == "--version":
+    sys.exit(print(PROGRAM, "version v1.34.0+stand-in"))
 SETTINGS = read_settings()
 ROOT = Path(SETTINGS["data-dir"] or f"/var/lib/rancher/{PROGRAM}")
 DATA, TLS, TOKEN = ROOT / "server/db/etcd", ROOT / "server/tls/etcd", ROOT / "server/token"
+SERVER = ROOT / "server"
+SHARED_FILES = ["cred/passwd", "tls/server-ca.crt",
+                *(f"tls/etcd/{ca}-ca.{kind}" for ca in ("server", "peer") for kind in ("crt", "key"))]
 MANIFEST = ROOT / "agent/pod-manifests/etcd.yaml"
 POD_GROUP = Path("/sys/fs/cgroup/kubepods")
-EMBEDDED, ENDING = [], threading.Event()
 RESET_FLAG = ROOT / "server/db/reset-flag"
 READY_DELAY = Path("/run/ready-delay")
 # Some of the settings in which a joining server must match its peer, with their defaults.
@@ -81,6 +90,81 @@ def gateway(path, **request):
         return None
 
 
+def encode(data):
+    return base64.b64encode(data if isinstance(data, bytes) else data.encode()).decode()
+
+
+def configured_token():
+    return Path(SETTINGS["token-file"]).read_text().strip() if "token-file" in SETTINGS else SETTINGS["token"]
+
+
+def password():
+    token = configured_token() or TOKEN.read_text().strip()
+    return token.split("::")[1].partition(":")[2] if token.startswith("K10") else token
+
+
+def write_file(name, text):
+    path = SERVER / name
+    path.parent.mkdir(parents=True, exist_ok=True)
+    if not path.exists() or path.read_text() != text:
+        path.write_text(text)
+
+
+def generate_files():
+    """Also replaces the certificates of another CA (k3s pkg/daemons/control/deps/deps.go)."""
+    write_file("cred/passwd", password())
+    write_file("tls/server-ca.crt", (TLS / "server-ca.crt").read_text())
+    names = f"subjectAltName=DNS:localhost,DNS:{HOST},IP:127.0.0.1,IP:{SETTINGS['node-ip']}"
+    for pair, ca in [("client", "server"), ("server-client", "server"), ("peer-server-client", "peer")]:
+        def openssl(line):
+            return subprocess.run(["openssl", *line.split()], cwd=TLS, capture_output=True).returncode
+        if openssl(f"verify -CAfile {ca}-ca.crt {pair}.crt") and openssl(
+                f"req -config /dev/null -x509 -days 365 -nodes -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 "
+                f"-subj /CN=etcd -addext {names} -addext extendedKeyUsage=serverAuth,clientAuth "
+                f"-CA {ca}-ca.crt -CAkey {ca}-ca.key -keyout {pair}.key -out {pair}.crt"):
+            fatal(f"cannot sign {pair}.crt")
+
+
+def stored_files():
+    """Returns the CAs in etcd, and saves the server's own if there are none (k3s pkg/cluster/storage.go)."""
+    key = encode("/bootstrap/" + hashlib.sha256(password().encode()).hexdigest()[:12])
+    while "header" not in (answer := gateway("kv/range", key=encode("/bootstrap/"), range_end=encode("/bootstrap0")) or {}):
+        time.sleep(1)
+    if stored := {it["key"]: it["value"] for it in answer.get("kvs", [])}:
+        if key not in stored:
+            fatal("bootstrap data already found and encrypted with different token")
+        return json.loads(base64.b64decode(stored[key]))
+    files = {name: [(SERVER / name).read_text(), (SERVER / name).stat().st_mtime] for name in SHARED_FILES}
+
+    def field(number, data):
+        return bytes([number << 3 | 2, len(data) & 127 | 128, len(data) >> 7]) + data
+    root_ca = field(2, field(2, field(1, b"ca.crt") + field(2, files["tls/server-ca.crt"][0].encode())))
+    for name, value in [("namespaces/kube-system", b""), ("configmaps/kube-system/kube-root-ca.crt", root_ca)]:
+        gateway("kv/put", key=encode(f"/registry/{name}"), value=encode(b"k8s\0" + value))
+    gateway("kv/put", key=key, value=encode(json.dumps(files)))
+    return files
+
+
+def reconcile(files, reset=False):
+    """k3s pkg/cluster/bootstrap.go"""
+    differing = [name for name, (text, _) in files.items()
+                 if not (SERVER / name).exists() or (SERVER / name).read_text() != text]
+    if reset:
+        shutil.copytree(SERVER / "tls", SERVER / f"tls-{int(time.time())}")
+    elif newer := [str(SERVER / name) for name in differing
+                   if (SERVER / name).exists() and (SERVER / name).stat().st_mtime - files[name][1] >= 3]:
+        fatal(f"{', '.join(newer)} newer than datastore and could cause a cluster outage. "
+              "Remove the file(s) from disk and restart to be recreated from datastore.")
+    for name in differing:
+        write_file(name, files[name][0])
+        os.utime(SERVER / name, (files[name][1],) * 2)
+    generate_files()
+
+
+def ca_hash(files):
+    return hashlib.sha256(files["tls/server-ca.crt"][0].encode()).hexdigest()
+
+
 def write_error():
     return (gateway("kv/put", key="bGVhc2U=") or {"message": "no response"}).get("message")
 
@@ -104,11 +188,11 @@ def renew_lease():
 
 class Supervisor(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
-        if self.headers["Authorization"] != TOKEN.read_text():
+        if self.headers["Authorization"] != password():
             return self.send_error(401)
         self.send_response(200)
         self.end_headers()
-        self.wfile.write(json.dumps({"critical": CRITICAL, **etcdctl("member", "list")}).encode())
+        self.wfile.write(json.dumps({"critical": CRITICAL, "files": FILES, **etcdctl("member", "list")}).encode())
 
 
 def join(name, token):
@@ -116,12 +200,15 @@ def join(name, token):
         fatal("token is required to join a cluster")
     url = SETTINGS["server"].replace("https:", "http:") + "/db/info"
     try:
-        request = urllib.request.Request(url, headers={"Authorization": token})
+        request = urllib.request.Request(url, headers={"Authorization": password()})
         peer = json.load(urllib.request.urlopen(request, timeout=20))
     except (OSError, TypeError) as error:
         fatal(f"failed to get CA certs: {error}")
     if peer["critical"] != CRITICAL:
         fatal("critical configuration value mismatch between servers")
+    if token.startswith("K10") and token[3:].split("::")[0] not in ("", ca_hash(peer["files"])):
+        fatal("failed to validate token: token CA hash does not match the Cluster CA certificate hash")
+    reconcile(peer["files"])
     members = peer["members"]
     if any(m.get("name", name) != name and m["name"][:-9] == HOST for m in members):
         fatal("duplicate node name found, please use a unique name for this node")
@@ -145,7 +232,6 @@ def configure(reset=False):
     if reset or not (DATA / "name").exists():
         (DATA / "name").write_text(f"{HOST}-{secrets.token_hex(4)}")
     name = (DATA / "name").read_text()
-    token = Path(SETTINGS["token-file"]).read_text() if "token-file" in SETTINGS else SETTINGS["token"]
     config = {"name": name, "data-dir": str(DATA), "advertise-client-urls": CLIENT,
               "listen-client-urls": f"https://127.0.0.1:2379,{CLIENT}",
               # With these, port 2379 serves only gRPC.
@@ -159,7 +245,8 @@ def configure(reset=False):
                    **dict.fromkeys(["listen-client-urls", "advertise-client-urls"], "https://127.0.0.1:2379")}
     # A restart writes no initial-* settings.
     if reset or not initialized:
-        others = join(name, token) if SETTINGS["server"] else []
+        others = join(name, configured_token()) if SETTINGS["server"] else []
+        generate_files()
         config |= {"initial-advertise-peer-urls": PEER,
                    "initial-cluster": ",".join([*others, f"{name}={PEER}"]),
                    "initial-cluster-state": "existing" if others else "new"}
@@ -168,8 +255,6 @@ def configure(reset=False):
             "cert-file": f"{TLS}/{pair}.crt", "key-file": f"{TLS}/{pair}.key",
             "trusted-ca-file": f"{TLS}/{ca}-ca.crt", "client-cert-auth": True}
     (DATA / "config").write_text(json.dumps(config, indent=1))
-    if token and not TOKEN.exists():
-        TOKEN.write_text(token)
 
 
 def start_etcd(shown_as, prepare):
@@ -183,6 +268,8 @@ def end(number, _frame):
     for etcd in EMBEDDED:
         etcd.kill()
         etcd.wait()
+    if PROGRAM == "k3s":
+        fatal("leaderelection lost for k3s")
     signal.signal(number, signal.SIG_DFL)
     os.kill(os.getpid(), number)
 
@@ -201,14 +288,14 @@ def run_embedded():
 
 
 def read_copy_of_database():
-    """RKE2 opens a copy before it starts a kubelet (k3s pkg/etcd/store/store.go, rke2#5094)."""
+    """The copy stays behind if it cannot be opened (k3s pkg/etcd/store/store.go, rke2#5094)."""
     copy = Path(f"{DATA}-tmp")
     shutil.rmtree(copy, ignore_errors=True)
     (copy / "member/snap").mkdir(parents=True)
     shutil.copy(DATA / "member/snap/db", copy / "member/snap")
     flags = [f"--data-dir={copy}", "--listen-peer-urls=http://127.0.0.1:2400",
              *(f"--{it}-client-urls=http://127.0.0.1:2399" for it in ("listen", "advertise"))]
-    etcd = subprocess.Popen(["rke2", *flags], executable=ETCD, env={}, stderr=subprocess.PIPE, text=True)
+    etcd = subprocess.Popen([PROGRAM, *flags], executable=ETCD, env={}, stderr=subprocess.PIPE, text=True)
     for line in etcd.stderr:
         if "opened backend db" in line:
             etcd.kill()
@@ -216,9 +303,9 @@ def read_copy_of_database():
         if '"level":"info"' not in line and '"level":"warn"' not in line:
             print(line, end="", flush=True)
     code = etcd.wait()
-    shutil.rmtree(copy)
     if code > 0:
         os._exit(code)
+    shutil.rmtree(copy)
 
 
 def pod_processes(program):
@@ -294,6 +381,8 @@ def reset_cluster():
         fatal("cannot perform cluster-reset while server URL is set")
     if RESET_FLAG.exists() and not snapshot:
         fatal("cluster-reset was successfully performed")
+    if (DATA / "member/snap/db").exists():
+        read_copy_of_database()
     # RKE2 first ends the etcd pod that outlived the service.
     if POD_GROUP.exists():
         for pid in (POD_GROUP / "cgroup.procs").read_text().split():
@@ -314,6 +403,8 @@ def reset_cluster():
             fatal("etcd stopped")
         time.sleep(0.5)
     test_etcd()
+    EMBEDDED.append(etcd)
+    reconcile(stored_files(), reset=True)
     etcd.terminate()
     etcd.wait()
     print("Managed etcd cluster membership has been reset")
@@ -325,11 +416,8 @@ if SETTINGS.get("cluster-reset"):
 RESET_FLAG.unlink(missing_ok=True)
 if MANIFEST.exists() and not (DATA / "config").exists():
     fatal("the kubelet would now start the previous etcd pod")
-if PROGRAM == "rke2" and (DATA / "member/snap/db").exists() and not pod_processes("etcd"):
+if (DATA / "member/snap/db").exists() and not pod_processes("etcd") and (PROGRAM == "rke2" or not SETTINGS["server"]):
     read_copy_of_database()
-if (ROOT / "server/cred/passwd").exists():
-    fatal(f"{ROOT}/server/cred/passwd newer than datastore and could cause a cluster outage. "
-          "Remove the file(s) from disk and restart to be recreated from datastore.")
 configure()
 if PROGRAM == "rke2":
     MANIFEST.parent.mkdir(parents=True, exist_ok=True)
@@ -343,6 +431,8 @@ signal.signal(signal.SIGTERM, end)
 for task in [run_pods, probe_pod] if PROGRAM == "rke2" else [run_embedded]:
     threading.Thread(target=task).start()
 test_etcd()
+reconcile(FILES := stored_files())
+TOKEN.write_text(f"K10{ca_hash(FILES)}::server:{password()}\n")
 began = time.time()
 while error := write_error():
     if PROGRAM == "k3s" and time.time() - began > 45:

@@ -57,6 +57,15 @@ impl Style {
         }
     }
 
+    /// The real k3s or RKE2 that takes the place of the stand-in.
+    pub fn real_binary(self) -> Option<std::ffi::OsString> {
+        match self {
+            Self::K3s => std::env::var_os("LAB_K3S_BINARY"),
+            Self::Rke2 => std::env::var_os("LAB_RKE2_BINARY"),
+            _ => None,
+        }
+    }
+
     pub(super) fn joins_itself(self) -> bool {
         matches!(self, Self::K3s | Self::Rke2)
     }
@@ -218,7 +227,7 @@ impl Style {
             ("rke2", 9345)
         };
         let binary = node.folder().join("usr/local/bin").join(program);
-        if let Some(real) = std::env::var_os(format!("LAB_{}_BINARY", program.to_uppercase())) {
+        if let Some(real) = self.real_binary() {
             link(Path::new(&real), &binary)?;
         } else {
             write(&binary, include_str!("rancher_stand_in.py"))?;

@@ -3,6 +3,7 @@
 //! The API servers on etcd's nodes.
 
 mod connection;
+mod rancher;
 mod settings;
 
 pub use connection::connect_from_node;

@@ -12,16 +12,14 @@ use etcd_api::Endpoint;
 use futures_util::future::join_all;
 use kube_objects::{DEFAULT_PREFIX, EncryptionConfig, Profile, ResourceName, pem};
 use machine::Machine;
+use machine::systemd::RancherServer;
 use model::{EtcdConfig, Observation};
-use recovery::fit::{self, ApiServer, Check, Encryption};
+use recovery::fit::{self, ApiServer, Check, Encryption, PodRange, TokenUse};
 
 use crate::access::Settings;
 
-/// Guides to a restore move the manifest up one level.
-const MANIFESTS: [&str; 2] = [
-    "/etc/kubernetes/manifests/kube-apiserver.yaml",
-    "/etc/kubernetes/kube-apiserver.yaml",
-];
+/// Guides to a restore move the manifests up one level.
+const MANIFEST_DIRECTORIES: [&str; 2] = ["/etc/kubernetes/manifests", "/etc/kubernetes"];
 const PROGRAM: &str = "kube-apiserver";
 
 /// The node of a member, which may also run an API server.
@@ -29,6 +27,8 @@ pub struct EtcdNode {
     pub name: String,
     pub machine: Option<Arc<dyn Machine>>,
     pub client_url: Option<String>,
+    /// Its RKE2 or k3s server, and what that will need a token for.
+    pub server: Option<(RancherServer, &'static [TokenUse])>,
 }
 
 #[derive(Default)]
@@ -46,22 +46,38 @@ impl ApiServers {
             .members
             .iter()
             .filter(|it| it.listed.is_some() || it.process.is_some());
-        let nodes = members.map(|member| EtcdNode {
-            name: node_of(member).to_owned(),
-            machine: member
-                .process
-                .as_ref()
-                .and_then(|it| settings.nodes.machine(&it.seen_on)),
-            client_url: member.endpoint.clone(),
+        let nodes = members.map(async |member| {
+            let seen_on = member.process.as_ref().map(|it| it.seen_on.as_str());
+            let machine = seen_on.and_then(|it| settings.nodes.machine(it));
+            let server = match (
+                &machine,
+                seen_on.and_then(|it| settings.nodes.installation(it)),
+            ) {
+                (Some(machine), Some(installation)) => {
+                    installation.rancher_server(&**machine).await
+                }
+                _ => None,
+            };
+            EtcdNode {
+                name: node_of(member).to_owned(),
+                machine,
+                client_url: member.endpoint.clone(),
+                server: server.map(|it| (it, &[TokenUse::Start][..])),
+            }
         });
-        Self::on(nodes.collect()).await
+        Self::on(join_all(nodes).await).await
     }
 
     pub async fn on(nodes: Vec<EtcdNode>) -> Self {
         let reads = nodes.into_iter().map(async |node| {
             let read = async {
                 let machine = node.machine?;
-                let launch = Launch::find(&*machine)
+                if let Some((server, uses)) = &node.server {
+                    let (found, address) =
+                        super::rancher::read(&*machine, &node.name, server, uses).await;
+                    return Some((found, Some(address), machine));
+                }
+                let launch = Launch::find(&*machine, PROGRAM)
                     .await
                     .filter(|it| it.may_use(node.client_url.as_deref()))?;
                 Some((
@@ -148,7 +164,7 @@ fn first_document(text: &str) -> &str {
     &text[..end]
 }
 
-/// How an API server is started.
+/// How an API server or a controller manager is started.
 struct Launch {
     definition: String,
     words: Vec<String>,
@@ -158,21 +174,21 @@ struct Launch {
 }
 
 impl Launch {
-    async fn find(machine: &dyn Machine) -> Option<Self> {
-        for path in MANIFESTS {
-            if let Ok(text) = machine.read_text(path).await
-                && let Some(launch) = Self::from_manifest(path, &text)
+    async fn find(machine: &dyn Machine, program: &str) -> Option<Self> {
+        for path in MANIFEST_DIRECTORIES.map(|it| format!("{it}/{program}.yaml")) {
+            if let Ok(text) = machine.read_text(&path).await
+                && let Some(launch) = Self::from_manifest(&path, &text, program)
             {
                 return Some(launch);
             }
         }
         // A node can also run the API servers of hosted clusters.
-        let [pid] = machine.process_ids(&[PROGRAM]).await.ok()?[..] else {
+        let [pid] = machine.process_ids(&[program]).await.ok()?[..] else {
             return None;
         };
         // Any pod can give a program this name, so it is not run to ask for its version.
         Some(Self {
-            definition: format!("the command line of {PROGRAM}"),
+            definition: format!("the command line of {program}"),
             words: machine.process_strings(pid, "cmdline").await,
             version: None,
             mounts: vec![(String::new(), format!("/proc/{pid}/root"))],
@@ -180,9 +196,9 @@ impl Launch {
         .filter(|it| !it.words.is_empty())
     }
 
-    fn from_manifest(path: &str, text: &str) -> Option<Self> {
+    fn from_manifest(path: &str, text: &str, program: &str) -> Option<Self> {
         let spec = kubernetes::pod_from_yaml(text)?.spec?;
-        let container = spec.containers.into_iter().find(|it| it.name == PROGRAM)?;
+        let container = spec.containers.into_iter().find(|it| it.name == program)?;
         let mut mounts = Vec::new();
         for mount in container.volume_mounts.into_iter().flatten() {
             let volume = spec
@@ -286,6 +302,17 @@ impl Launch {
             ),
             token_key_ids,
             service_range: self.flag("service-cluster-ip-range"),
+            pod_range: match Self::find(machine, "kube-controller-manager").await {
+                None => PodRange::Unknown,
+                Some(manager) => match (
+                    manager.flag("allocate-node-cidrs"),
+                    manager.flag("cluster-cidr"),
+                ) {
+                    (Some(is_on), Some(range)) if is_on != "false" => PodRange::Of(range),
+                    _ => PodRange::Unused,
+                },
+            },
+            server: None,
         }
     }
 

@@ -7,7 +7,6 @@ use machine::Machine;
 use machine::systemd::Unit;
 use model::{Break, EtcdConfig, StartFault};
 
-use super::Horizon;
 use super::examination::Examination;
 use super::files::Directories;
 
@@ -45,7 +44,7 @@ impl Examination<'_> {
             self.skip(Part::Permissions, reason);
             return None;
         };
-        if self.horizon == Horizon::Rejoin {
+        if self.gets_new_data() {
             return None;
         }
         let (state, snap, log) = (&data.state_directory, directories.snap(), &directories.log);

@@ -26,6 +26,10 @@ impl Examination<'_> {
         base::list::add_new(&mut self.result.unchecked, [Unchecked { part, reason }]);
     }
 
+    pub fn gets_new_data(&self) -> bool {
+        matches!(self.horizon, Horizon::Rejoin | Horizon::Restore)
+    }
+
     pub fn includes_boot(&self) -> bool {
         matches!(self.horizon, Horizon::Reboot | Horizon::Upgrade)
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base::human::human_bytes;
 use diagnosis::preflight::Part;
-use etcd_api::{Endpoint, EtcdClient, EtcdError, PinnedTransaction};
+use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError, PinnedTransaction};
 use etcd_files::StartCheck;
 use machine::Machine;
 use machine::requests::{Account, Request};
@@ -49,7 +49,7 @@ impl Examination<'_> {
         directories: &Directories,
     ) -> Option<Break> {
         let mut paths = vec![directories.data.clone()];
-        if self.horizon != Horizon::Rejoin {
+        if !self.gets_new_data() {
             paths.extend([
                 format!("{}/member", directories.data),
                 directories.snap(),
@@ -77,7 +77,7 @@ impl Examination<'_> {
     }
 
     pub async fn check_files(&mut self, machine: &dyn Machine, directories: &Directories) {
-        if self.horizon == Horizon::Rejoin {
+        if self.gets_new_data() {
             return;
         }
         let size = human_bytes(self.member.database_bytes().cast_signed());
@@ -158,24 +158,25 @@ impl Examination<'_> {
     }
 
     async fn pin(&self) -> Result<PinnedTransaction, String> {
-        let dialer = self
-            .examiner
-            .dialer
-            .as_ref()
+        let client = self.connect(PinnedTransaction::dialer).await?;
+        PinnedTransaction::open(&client)
+            .await
+            .map_err(|error| error.to_string())
+    }
+
+    pub async fn connect(&self, adapt: impl Fn(&Dialer) -> Dialer) -> Result<EtcdClient, String> {
+        let dialer = self.examiner.dialer.as_ref();
+        let dialer = dialer
             .filter(|_| self.member.observed.answered())
             .ok_or("it is not reached directly")?;
         let open = async {
             let endpoint = Endpoint::parse(self.member.endpoint(), /* default_tls */ true)?;
-            let mut client = EtcdClient::connect(
-                &PinnedTransaction::dialer(dialer),
-                &endpoint,
-                self.examiner.settings.command_timeout,
-            )
-            .await?;
+            let timeout = self.examiner.settings.command_timeout;
+            let mut client = EtcdClient::connect(&adapt(dialer), &endpoint, timeout).await?;
             if let Some(login) = &self.examiner.login {
                 client.authenticate(&login.name, &login.password).await?;
             }
-            PinnedTransaction::open(&client).await
+            Ok(client)
         };
         open.await.map_err(|error: EtcdError| error.to_string())
     }

@@ -16,6 +16,7 @@ mod files;
 mod fstab;
 mod kubelet;
 mod launch;
+mod rancher;
 mod replica;
 mod runtime;
 mod service;
@@ -41,6 +42,8 @@ use crate::access::{Installation, Login, Settings};
 pub enum Horizon {
     /// The process starts again on new data, so its present files do not matter.
     Rejoin,
+    /// Like `Rejoin`, but the data is that of a recovery, which checks what depends on it.
+    Restore,
     /// The process starts again.
     Restart,
     /// The node boots again, or the pod is created again.
@@ -113,6 +116,9 @@ impl Examination<'_> {
             (Some(Distribution::Kubeadm), _) => {
                 Box::pin(self.of_static_pod(&machine, &installation, process)).await
             }
+            (Some(owner @ (Distribution::K3s | Distribution::Rke2)), Some(unit)) => {
+                Box::pin(self.of_server(&*machine, &installation, (owner, unit), process)).await
+            }
             (Some(owner @ (Distribution::K3s | Distribution::Rke2 | Distribution::K0s)), _) => {
                 let reason = format!("{} generates etcd's settings when it starts", owner.name());
                 self.of_files_only(&*machine, &installation, process, reason)
@@ -156,6 +162,16 @@ impl Examination<'_> {
         if let Some(unit) = &installation.unit {
             self.check_enabled(machine, unit).await;
         }
+        self.check_present_files(machine, installation, process)
+            .await;
+    }
+
+    async fn check_present_files(
+        &mut self,
+        machine: &dyn Machine,
+        installation: &Installation,
+        process: &ProcessObservation,
+    ) {
         // Another kind of pod has paths of its own.
         let is_on_node = process.kind == ProcessKind::LocalProcess
             || installation.distribution == Some(Distribution::Rke2);

@@ -253,7 +253,7 @@ impl Explain for KubeError {
                 })
             }
             Self::Kubeconfig { .. } => Some("specify a valid kubeconfig with `--kubeconfig FILE`".to_owned()),
-            Self::NoKubeconfig => Some("specify one with `--kubeconfig FILE`, or connect to etcd directly with `--endpoints`".to_owned()),
+            Self::NoKubeconfig => Some("specify one with `--kubeconfig FILE`. A control-plane node has one in /etc/kubernetes/admin.conf, /etc/rancher/k3s/k3s.yaml or /etc/rancher/rke2/rke2.yaml. Commands that only need etcd also work with `--ssh` or `--endpoints`".to_owned()),
             Self::NoCredentials { .. } => Some("log in so that `kubectl get nodes` works, or choose another user with `--kube-user`".to_owned()),
             Self::Answered { code: 401, .. } => Some(
                 "your credentials may have expired. Log in again, or choose another user with \

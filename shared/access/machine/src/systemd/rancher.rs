@@ -61,6 +61,10 @@ pub struct RancherServer {
     pub is_provisioned_by_rancher: bool,
     /// The program in the unit's `ExecStart=`. Empty if the server has no unit.
     pub binary: String,
+    /// The main configuration file, which need not exist.
+    pub config_file: String,
+    /// The unit's own files and its environment files.
+    pub(super) unit_files: Vec<String>,
     /// The unit's `K3S_*` or `RKE2_*` variables, as `NAME=value`.
     pub(super) variables: Vec<String>,
     /// The key, value and source of every assignment, including overridden ones.
@@ -78,6 +82,8 @@ impl RancherServer {
         let program = server.program();
         if let Some(unit) = unit {
             server.read_command(UnitCommand::load(machine, unit).await?)?;
+            let files = unit.files().chain(unit.environment_files().map(|it| it.0));
+            server.unit_files = files.map(str::to_owned).collect();
         }
         let default_file = format!("/etc/rancher/{program}/config.yaml");
         let main_file = server.get("config").map_or(default_file, str::to_owned);
@@ -88,6 +94,7 @@ impl RancherServer {
             let name = name.to_lowercase();
             name.ends_with(".yaml") || name.ends_with(".yml")
         });
+        server.config_file.clone_from(&main_file);
         let mut paths = vec![main_file];
         paths.extend(names.iter().map(|name| format!("{directory}/{name}")));
         for path in paths {
@@ -157,6 +164,8 @@ impl RancherServer {
             drop_in_directory: String::new(),
             is_provisioned_by_rancher: false,
             binary: String::new(),
+            config_file: String::new(),
+            unit_files: Vec::new(),
             variables: Vec::new(),
             settings: Vec::new(),
         }

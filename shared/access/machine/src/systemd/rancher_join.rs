@@ -50,6 +50,12 @@ impl RancherServer {
             .collect()
     }
 
+    /// The value of one of the settings that all servers share, or its default.
+    pub fn shared_setting(&self, key: &str) -> Option<String> {
+        let mut settings = self.critical_settings().into_iter();
+        settings.find(|it| it.0 == key).map(|it| it.1)
+    }
+
     /// Returns the settings that must match, in a fixed order. Defaults are filled in and values
     /// are normalized, so that two spellings of one value compare equal.
     fn critical_settings(&self) -> Vec<(&'static str, String)> {
@@ -90,6 +96,16 @@ impl RancherServer {
             settings.push((key, value));
         }
         settings
+    }
+
+    /// The value of a flag in `kube-apiserver-arg`.
+    pub fn api_server_flag(&self, name: &str) -> Option<&str> {
+        let entries = self.list_entries("kube-apiserver-arg").into_iter();
+        entries.rev().find_map(|it| {
+            it.trim_start_matches('-')
+                .strip_prefix(name)?
+                .strip_prefix('=')
+        })
     }
 
     /// The entries of a list. Flags add to the value from the files.

@@ -245,6 +245,12 @@ impl Unit {
         }
     }
 
+    /// When it reported that it was ready. `None` unless it is active.
+    pub fn active_since(&self) -> Option<Timestamp> {
+        self.time("ActiveEnterTimestamp")
+            .filter(|_| self.get("ActiveState") == "active")
+    }
+
     fn time(&self, property: &'static str) -> Option<Timestamp> {
         let (_weekday, time) = self.get(property).split_once(' ')?;
         time.replace(" UTC", "Z").parse().ok()

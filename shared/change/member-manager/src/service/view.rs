@@ -102,7 +102,7 @@ impl ServiceManager {
         let has_failed =
             service.unit.get("Result") != "success" || view.runtime == RuntimeState::CrashLooping;
         if (has_failed && !service.has_guard_drop_in()) || restarted_recently(&unit_process, now) {
-            view.exit_log_line = self.exit_log_line().await;
+            view.exit_log_line = self.exit_log_line(&service).await;
         }
 
         self.check_unit(control.machine(), &service, running_etcd, &mut view)
@@ -147,10 +147,8 @@ impl ServiceManager {
         server: &RancherServer,
         view: &mut NodeView,
     ) -> Result<(), NodeError> {
-        view.notes.push(format!(
-            "Replacing a member on {} is experimental. It was tested against stand-ins only.",
-            server.distribution.name()
-        ));
+        view.notes
+            .extend(server.distribution.test_note().map(str::to_owned));
         view.notes.extend(permanent_config_note(server));
         // These flags come from the etcd config file that RKE2 or k3s wrote at its last start. Only
         // the join drop-in shows whether the next start joins the cluster.
@@ -171,17 +169,30 @@ impl ServiceManager {
 
     /// Finds the log line that says why the service exited. Lines older than the join drop-in are
     /// skipped, because the replaced member wrote them.
-    async fn exit_log_line(&self) -> Option<String> {
+    async fn exit_log_line(&self, service: &Service) -> Option<String> {
         let drop_in = drop_ins::path(&self.control.name, drop_ins::JOIN_DROP_IN);
         let log = match self.control.machine().metadata(&drop_in).await {
             Ok(file) => self.control.journal(LOG_LINES, Some(file.modified())).await,
             Err(_) => self.log(LOG_LINES).await,
         };
         let lines = log.ok()?;
-        // RKE2 and k3s log their own errors in another format, and can quote a malformed token.
-        let is_fatal = |line: &&String| line.contains("level=fatal") && !line.contains("token");
-        fatal_line(lines.iter().map(String::as_str))
-            .or_else(|| lines.iter().rfind(is_fatal).cloned())
+        let Program::Rancher(server) = &service.program else {
+            return fatal_line(lines.iter().map(String::as_str));
+        };
+        // RKE2 and k3s log their own errors in another format. `etcd stopped` only follows the line with the cause.
+        let is_own = |line: &str| {
+            (line.contains("level=fatal") || line.contains("Shutdown request received: "))
+                && !line.contains("etcd stopped")
+        };
+        let line = lines
+            .iter()
+            .rfind(|it| is_own(it) || fatal_line([it.as_str()]).is_some())?;
+        let line = server.without_tokens(line);
+        Some(if is_own(&line) {
+            etcd_logs::sanitize(&line)
+        } else {
+            line
+        })
     }
 
     /// The unit's etcd process. k3s has none, because it embeds etcd.

@@ -72,7 +72,7 @@ pub(crate) fn items<'i>(
     for set in &inventory.sets {
         let reading = match set.fate {
             Fate::SetAside => Reading::NotCompared,
-            Fate::GivenUpEarlier => Reading::Proved(Proof::GivenUp),
+            Fate::GivenUpEarlier | Fate::Scratch => Reading::Proved(Proof::GivenUp),
             Fate::LeftInPlace if marks.rule_out(set) => Reading::Proved(Proof::Unrelated),
             Fate::LeftInPlace if sets >= MAX_SETS || bytes >= MAX_BYTES => {
                 unread("only the newest copies and backups are read")
@@ -88,7 +88,7 @@ pub(crate) fn items<'i>(
     for file in inventory
         .unread
         .iter()
-        .filter(|it| it.fate != Fate::GivenUpEarlier)
+        .filter(|it| matches!(it.fate, Fate::SetAside | Fate::LeftInPlace))
     {
         items.push((item(&file.path, file.fate, unread(&file.reason)), None));
     }

@@ -66,6 +66,9 @@ pub(crate) struct KubernetesRestore {
     pub secrets: Option<String>,
     /// What is left for the operator, each with its commands.
     pub remaining_steps: Vec<(String, Vec<String>)>,
+    /// Whether the cluster's own Nodes have been added to the restored data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_own_nodes: bool,
 }
 
 /// The progress of a recovery. The *source* is the database and WAL that it restores.

@@ -83,10 +83,21 @@ impl Recovery {
                 "members": plan.members,
                 "fit": plan.fit,
             }),
-            notes: problems.chain(plan.ledger.iter().flat_map(|it| it.notes("the source"))).chain(plan.ledger.iter().flat_map(|it| it.earlier_note())).chain(missing_data).chain(self.is_restored_by_operator().then(|| "The recovery of RKE2 and k3s is experimental. It was tested against stand-ins only.".to_owned()))
+            notes: problems
+                .chain(plan.ledger.iter().flat_map(|it| it.notes("the source")))
+                .chain(plan.ledger.iter().flat_map(|it| it.earlier_note()))
+                .chain(missing_data)
+                .chain(
+                    self.observation
+                        .distribution()
+                        .and_then(|it| it.test_note())
+                        .filter(|_| self.is_restored_by_operator())
+                        .map(str::to_owned),
+                )
                 .chain(plan.has_cluster_api.then(|| CLUSTER_API_WARNING.to_owned()))
                 .collect(),
-            refusals: plan.refusals.clone(), differences: plan.differences.clone(),
+            refusals: plan.refusals.clone(),
+            differences: plan.differences.clone(),
         }
     }
 
@@ -163,6 +174,16 @@ impl Recovery {
         })
     }
 
+    /// The command that earlier releases printed left it to RKE2 or k3s to move the first member's data.
+    fn has_distribution_kept_data(&self) -> bool {
+        let mut set_aside = self
+            .first_member()
+            .node
+            .iter()
+            .flat_map(|it| &it.view.data.set_aside);
+        self.record.prepared.is_some() && !set_aside.any(|path| path.ends_with(&self.record.stamp))
+    }
+
     /// `left_out` names the old members that did not join.
     fn next_steps(&self, members: &[&str], left_out: &[&str], loss: &Loss) -> Vec<String> {
         // `repair` prints these after its later steps, so they must stay true when a member has joined since.
@@ -175,7 +196,7 @@ impl Recovery {
                 self.context.options.join_command_template()
             ));
         }
-        if self.record.prepared.is_some() {
+        if self.has_distribution_kept_data() {
             next.push(format!("The restore kept the old data of {} as server/db/etcd-old-TIME, which `cleanup` does not delete.", self.first_member().name()));
         }
         if members.len() < 3 {
@@ -191,11 +212,15 @@ impl Recovery {
         next.extend(
             remaining
                 .iter()
-                .map(|(text, commands)| format!("{text}:\n  $ {}", commands.join("\n  $ "))),
+                .map(|(text, commands)| match commands.is_empty() {
+                    true => format!("{text}."),
+                    false => format!("{text}:\n  $ {}", commands.join("\n  $ ")),
+                }),
         );
         if *loss != Loss::None
             && !remaining.iter().any(|it| it.0.contains("kubelets"))
             && self.observation.stateful_set().is_none()
+            && !remaining.iter().any(|it| it.0.contains("agents"))
         {
             next.push("On Kubernetes, restart the kubelets so that they stop pods which the restored data does not contain.".to_owned());
         }
@@ -210,8 +235,8 @@ impl Recovery {
         if !self.record.choices.from_other_cluster {
             let node_of = |name: &str| {
                 let position = self.member_index(name).ok()?;
-                // RKE2 and k3s have moved the first member's data themselves.
-                let is_ours = self.record.prepared.is_none() || position != self.first_position();
+                let is_ours =
+                    !self.has_distribution_kept_data() || position != self.first_position();
                 let member = &self.members[position];
                 (is_ours && member.record.has_joined).then_some(&member.node.as_ref()?.view)
             };

@@ -191,20 +191,36 @@ impl Removal {
     pub(super) fn dependents_warning(&self) -> Option<String> {
         let (node_name, node_view) = (&self.record.node, &self.state.node);
         // `joins_itself` marks RKE2 and k3s, which run etcd and the kubelet in one service.
-        if node_view.joins_itself {
+        if node_view.joins_itself
+            || self
+                .state
+                .observation
+                .distribution()
+                .is_some_and(|it| it.joins_automatically())
+        {
             let (view, own) = (self.state.view(), self.member_node());
             let joins_here = |member: &&MemberView<'_>| {
                 let host = member.server().and_then(|it| it.join_host.as_ref());
                 Some(member.id()) != self.context.run().old_id
-                    && host.is_some_and(|it| *it == own.name || own.addresses.contains(it))
+                    && host.is_some_and(|it| {
+                        *it == own.name
+                            || own.addresses.contains(it)
+                            || self.member_hosts().contains(it)
+                    })
             };
             let users = match labels(view.voters().filter(joins_here)).as_str() {
                 "" => "any agent".to_owned(),
                 names => format!("{names}, and of any agent"),
             };
+            let change = format!("Change the `server` setting of {users} that names this node.");
+            if !node_view.joins_itself {
+                return Some(format!(
+                    "Take {node_name} out of your load balancer. {change}"
+                ));
+            }
             return Some(format!(
                 "The whole server on {node_name} stops with its member, including its API server and the node's \
-                 kubelet. Take it out of your load balancer. Change the `server` setting of {users} that names this node."
+                 kubelet. Take it out of your load balancer. {change}"
             ));
         }
         let nodes = Vec::from_iter(

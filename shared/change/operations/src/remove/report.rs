@@ -127,7 +127,8 @@ impl Removal {
         report.warnings.extend(self.rejoin_warning());
         let stale_api_servers = self.stale_api_servers();
         match &stale_api_servers {
-            _ if self.member_hosts().is_empty() => {}
+            // RKE2 and k3s set that flag themselves.
+            _ if self.member_hosts().is_empty() || self.state.observation.distribution().is_some_and(|it| it.joins_automatically()) => {}
             None => report.next.push(format!(
                 "No API server's flags could be read. Check that `--etcd-servers` no longer has {}.",
                 self.member_hosts().join(" or ")

@@ -138,7 +138,7 @@ fn unknown_summary(view: &ClusterView<'_>) -> String {
     if view.members.is_empty() {
         return "no etcd member was found".to_owned();
     }
-    if view.sees_only_k3s_api() {
+    if view.sees_only_api() {
         return "the API server responds, but etcd was not checked".to_owned();
     }
     if view.login_error().is_some() {

@@ -95,10 +95,16 @@ pub(crate) fn is_split_off(observation: &Observation, member: &MemberObservation
             .any(|(other, _)| !other.is_learner && Some(other.id) != member.id())
 }
 
-/// Whether the member serves linearizable reads as a single-member cluster.
+/// Whether the member runs as a single-member cluster. If it has the ids of its old cluster, that cluster's leader
+/// keeps deposing it. It then serves no reads, and follows a leader that it does not list.
 pub(super) fn lists_only_itself(member: &MemberObservation) -> bool {
     let list = member.member_list.value();
-    list.is_some_and(|list| list.len() == 1) && member.linearizable_read.value().is_some()
+    let Some([only]) = list.map(Vec::as_slice) else {
+        return false;
+    };
+    let leader = member.status.value().map(|it| it.leader);
+    member.linearizable_read.value().is_some()
+        || leader.is_some_and(|it| it.0 != 0 && it != only.id)
 }
 
 /// Judges a failed read: unhealthy if the member is at fault, unknown if the path to it may be.

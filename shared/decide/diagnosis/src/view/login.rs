@@ -5,6 +5,7 @@
 //! etcd confirms a linearizable read before it checks a password, so nobody can log in without a
 //! quorum. Recent releases then report neither their status nor their member list.
 
+use model::Distribution;
 use model::{ProbeError, ProbeErrorKind};
 use planner::{Refusal, RefusalId};
 
@@ -74,7 +75,12 @@ impl<'a> ClusterView<'a> {
 
     /// The refusal if the given user or endpoints cannot show the state of the cluster.
     pub fn access_refusal(&self) -> Option<Refusal> {
-        if self.sees_only_k3s_api() {
+        if self.sees_only_api() && self.observation.distribution() == Some(Distribution::Talos) {
+            let sentence = "a kubeconfig does not reach the etcd of Talos";
+            let remedy = "Use `talosctl etcd`, or pass etcd's certificates with `--cacert`, `--cert` and `--key`.";
+            return Some(Refusal::new(RefusalId::NodeUnreachable, sentence, remedy));
+        }
+        if self.sees_only_api() {
             let remedy = "Add `--ssh USER@SERVER`. For `snapshot` and `defrag`, `--via api-helper` also works, with a temporary pod.";
             return Some(Refusal::new(
                 RefusalId::NodeUnreachable,
@@ -90,10 +96,13 @@ impl<'a> ClusterView<'a> {
         Some(Refusal::not_permitted(&self.login_error()?.message))
     }
 
-    pub(crate) fn sees_only_k3s_api(&self) -> bool {
+    /// Whether only a kubeconfig was given, where that leads to no certificate for etcd.
+    pub(crate) fn sees_only_api(&self) -> bool {
         let (observation, access) = (self.observation, &self.observation.access);
-        observation.distribution() == Some(model::Distribution::K3s)
-            && access.via == model::Via::Api
+        matches!(
+            observation.distribution(),
+            Some(Distribution::K3s | Distribution::Talos)
+        ) && access.via == model::Via::Api
             && !access.flags.iter().any(|it| it.starts_with("--cert"))
             && observation
                 .kubernetes

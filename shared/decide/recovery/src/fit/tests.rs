@@ -153,3 +153,83 @@ fn another_range_or_prefix_is_found() {
     );
     assert_eq!(compare(&backup, &[], &[])[0].outcome, Outcome::NotChecked);
 }
+
+#[test]
+fn on_rke2_and_k3s_the_token_decides_instead_of_the_keys() {
+    use kube_objects::{BootstrapKey, ServerToken};
+    let sealed = Profile {
+        // `printf old | sha256sum`
+        bootstrap_keys: Vec::from_iter(BootstrapKey::parse(b"/bootstrap/cba06b5736fa")),
+        ca_hashes: vec!["beef".to_owned()],
+        ca_fingerprints: vec!["server CA".to_owned()],
+        ..backup("secrets", "", b"k8s:enc:aescbc:v1:key:...")
+    };
+    for (text, used_for, encrypts_secrets, expected) in [
+        ("old", TokenUse::Start, true, None),
+        ("K10beef::server:old", TokenUse::Start, true, None),
+        ("K10f00d::server:old", TokenUse::Reset, true, None),
+        (
+            "K10f00d::server:old",
+            TokenUse::Start,
+            true,
+            Some("names another CA"),
+        ),
+        (
+            "new",
+            TokenUse::Reset,
+            true,
+            Some("the token in /a/file is not"),
+        ),
+        ("old", TokenUse::Start, false, Some("does not decrypt any")),
+    ] {
+        let tokens = vec![Token {
+            used_for,
+            place: "/a/file".to_owned(),
+            token: Some(ServerToken::parse(text)),
+        }];
+        let server = ApiServer {
+            ca_fingerprints: vec!["client CA".to_owned()],
+            server: Some(Server {
+                tokens,
+                encrypts_secrets,
+            }),
+            ..ApiServer::default()
+        };
+        let mut faults = compare(&sealed, &[server], &[]);
+        faults.retain(|it| it.outcome > Outcome::NotChecked);
+        assert_eq!(faults.len(), expected.iter().len(), "{text}: {faults:?}");
+        assert!(
+            faults
+                .iter()
+                .zip(expected)
+                .all(|(it, words)| it.detail.contains(words)),
+            "{faults:?}"
+        );
+    }
+}
+
+#[test]
+fn a_node_outside_the_pod_range_is_found() {
+    let node = Node {
+        pod_ranges: vec!["10.244.1.0/24".to_owned(), "fd00:1::/64".to_owned()],
+        ..Node::default()
+    };
+    let backup = Profile {
+        nodes: vec![node],
+        ..Profile::default()
+    };
+    let of = |text: &str| PodRange::Of(text.to_owned());
+    for (pod_range, expected) in [
+        (of("10.244.0.0/16,fd00::/16"), Outcome::Matches),
+        (of("10.244.0.0/16"), Outcome::Differs),
+        (of("192.168.0.0/16,fd00::/16"), Outcome::Differs),
+        (PodRange::Unused, Outcome::Matches),
+        (PodRange::Unknown, Outcome::NotChecked),
+    ] {
+        let server = ApiServer {
+            pod_range,
+            ..ApiServer::default()
+        };
+        assert_eq!(outcome(Aspect::PodRange, &backup, server), expected);
+    }
+}

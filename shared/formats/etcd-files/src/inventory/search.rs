@@ -20,7 +20,9 @@ const MAX_PEEKED: usize = 32;
 const MAX_DEPTH: usize = 8;
 /// Parts of the names under which this tool, RKE2 and k3s keep data that was given up. A time follows each.
 const GIVEN_UP: [&str; 2] = [".before-", "etcd-before-"];
-const GIVEN_UP_BY_RANCHER: [&str; 3] = ["etcd-old-", "etcd-backup-", "etcd-tmp"];
+const GIVEN_UP_BY_RANCHER: [&str; 2] = ["etcd-old-", "etcd-backup-"];
+/// The copies that RKE2 and k3s open during a start, and leave behind if that fails.
+const SCRATCH_OF_RANCHER: [&str; 2] = ["/server/db/etcd-tmp", "/server/db/tmp-etcd"];
 /// The prefix of this tool's locks, records and working directories.
 const OWN_FILES: &str = ".kubectl-etcd";
 
@@ -41,6 +43,8 @@ pub enum Fate {
     LeftInPlace,
     /// An earlier run has set it aside.
     GivenUpEarlier,
+    /// No member has run on it, and the next start deletes it.
+    Scratch,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -296,7 +300,9 @@ fn fate_of(path: &str, of_parent: Fate) -> Fate {
         .any(|mark| name.split_once(mark).is_some_and(|(_, rest)| is_time(rest)));
     let is_ranchers =
         parent.ends_with("/server/db") && GIVEN_UP_BY_RANCHER.iter().any(|it| name.starts_with(it));
-    if is_ours || is_ranchers {
+    if SCRATCH_OF_RANCHER.iter().any(|it| path.ends_with(it)) {
+        Fate::Scratch
+    } else if is_ours || is_ranchers {
         Fate::GivenUpEarlier
     } else {
         of_parent

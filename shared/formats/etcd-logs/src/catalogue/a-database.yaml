@@ -188,6 +188,11 @@ signatures:
         kind: zap-msg
         in: "etcd 3.4.13 .. etcd 3.7.1"
         wrapper: true
+      - text: "failed to create temporary datastore client: {reason=failed to read consistent index}"
+        kind: plain
+      - text: "failed to create temporary datastore client: panic: {reason:any}"
+        kind: plain
+        wrapper: true
       - text: "{reason=invalid database}"
         kind: any
         in: "bbolt 1.3.3 .. bbolt 1.5.0"
@@ -231,6 +236,9 @@ signatures:
         in: "etcd 3.4.13 .. etcd 3.7.1"
         needs_error: true
         except: ["invalid database", "checksum error", "version mismatch", "file size too small", "EOF"]
+      - text: "failed to create temporary datastore client: {reason:any}"
+        kind: plain
+        except: ["panic: ", "failed to read consistent index"]
 
   - id: db-meta
     severity: fatal

@@ -110,6 +110,8 @@
     - { text: "received signal; shutting down", kind: zap-msg }
     - { text: ".service: Deactivated successfully", kind: plain, needs: ["etcd", "k3s", "rke2"] }
     - { text: ".service: Succeeded", kind: plain, needs: ["etcd", "k3s", "rke2"] }
+    - { text: "Stopping k3s.service", kind: plain }
+    - { text: "Stopping Lightweight Kubernetes", kind: plain }
 - event: exit
   texts:
     - text: "ain process exited, code="
@@ -166,6 +168,7 @@
     - { text: "/var/lib/rancher/k3s/", kind: any }
     - { text: "/var/lib/rancher/rke2/", kind: any }
     - { text: "k3s.service", kind: plain }
+    - { text: "Lightweight Kubernetes", kind: plain }
     - { text: "rke2-server.service", kind: plain }
     - { text: "this server is a not a member of the etcd cluster", kind: plain }
     - { text: "Failed to test etcd connection", kind: plain }
@@ -195,3 +198,5 @@
   platform: talos
   texts:
     - { text: "[talos] ", kind: plain }
+    - { text: "/system/secrets/", kind: any }
+    - { text: "talosctl ", kind: plain }

@@ -194,7 +194,7 @@ fn etcd_log_advice(scan: &Scan) -> (&'static str, String) {
             "oc -n openshift-etcd logs etcd-NODE -c etcd".into(),
         ),
         None => (
-            "On a Kubernetes node, get etcd's log with `crictl ps -a --name etcd` and `crictl logs ID`, or from /var/log/pods/kube-system_etcd-*/etcd. This command also works without an API server:",
+            "On a Kubernetes node, get etcd's log with `crictl ps -a --name etcd` and `crictl logs ID`, or from /var/log/pods/kube-system_etcd-*/etcd. On Talos, use `talosctl --nodes NODE logs etcd`. Elsewhere, this command also works without an API server:",
             over_ssh,
         ),
         Some(Platform::Rancher) => (

@@ -187,7 +187,7 @@ impl Scanner<'_> {
                     signatures[*index].id != "zombie-members" || tally.remains_without(voters)
                 });
             }
-            EventKind::Exit if !self.run.crashed() => {
+            EventKind::Exit if !self.run.crashed() && !self.is_server_stopping() => {
                 // The supervisor gives no reason, so the list of matched signatures is empty.
                 self.record_failure(line_number, record, &[], ExitReporter::Supervisor)
             }

@@ -52,7 +52,8 @@ impl Scanner<'_> {
         let announces_exit = self.announces_exit(line, record);
         // Errors are expected during the shutdown that follows a signal.
         let is_orderly_shutdown = self.run.summary.signal.is_some()
-            && !announces_exit
+            && (!announces_exit
+                || self.is_server_stopping() && record.message.contains("leaderelection lost"))
             && line.meta.producer != Producer::Starter;
         if !is_orderly_shutdown {
             if announces_exit || facts.has_problem_that_ends_etcd {
@@ -65,6 +66,11 @@ impl Scanner<'_> {
         }
         self.line_matches = matches;
         facts.has_expected_alarm || !self.line_matches.is_empty()
+    }
+
+    /// Older releases of k3s give up their lease when they are stopped, and then exit with an error.
+    pub(super) fn is_server_stopping(&self) -> bool {
+        self.run.summary.signal.is_some() && self.stats.platform == Some(Platform::Rancher)
     }
 
     /// Replaces the contents of `matches` with one entry for each signature to count in the line.

@@ -116,6 +116,8 @@ pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
                 "etcd-member.service",
                 "k3s.service",
                 "rke2-server.service",
+                // Before version 251, systemd names only the unit's description.
+                "Stopping Lightweight Kubernetes",
             ]) =>
         {
             if contains_any(&["oom", "OOM"]) {
@@ -125,6 +127,8 @@ pub(crate) fn producer_of(program: &str, text: &str) -> Producer {
                 "Failed with result",
                 "Deactivated",
                 "Succeeded",
+                "Stopping k3s.service",
+                "Stopping Lightweight Kubernetes",
             ]) {
                 Producer::SystemdExit
             } else if text.contains("Failed to load environment files") {

@@ -92,3 +92,32 @@ fn bitnamis_setup_leaves_the_state_unknown() {
     assert_eq!(diagnose(started).verdict, Verdict::Sound);
     assert!(read(log.replace("etcd", "redis")).is_err());
 }
+
+#[test]
+fn a_k3s_that_loses_its_lease_because_it_is_stopped_has_not_crashed() {
+    let exit = "Jan 04 22:22:26 n3 k3s[51]: time=\"2027-01-04T22:22:26Z\" level=fatal msg=\"leaderelection lost for k3s\"
+Jan 04 22:22:26 n3 systemd[1]: k3s.service: Main process exited, code=exited, status=1/FAILURE
+Jan 04 22:22:26 n3 systemd[1]: k3s.service: Failed with result 'exit-code'.
+";
+    assert_eq!(cause(&diagnose(exit)), "lease-lost");
+    for unit in [
+        "k3s.service - Lightweight Kubernetes",
+        "k3s.service",
+        "Lightweight Kubernetes",
+    ] {
+        let found = diagnose(format!(
+            "Jan 04 22:22:26 n3 systemd[1]: Stopping {unit}...\n{exit}"
+        ));
+        assert_eq!(
+            (found.state, cause(&found)),
+            (etcd_logs::MemberState::Stopped, ""),
+            "{unit}"
+        );
+    }
+}
+
+#[test]
+fn the_copy_that_k3s_opens_first_shows_the_state_of_the_database() {
+    let log = "time=\"2027-01-04T22:22:26Z\" level=fatal msg=\"Error: preparing server: failed to bootstrap cluster data: failed to reconcile with local datastore: failed to create temporary datastore client: failed to read consistent index\"";
+    assert_report(log, Verdict::Damaged, "db-open", "consistent index");
+}

@@ -6,6 +6,7 @@ use base::error::ShownError;
 use etcd_api::Endpoint;
 use etcd_api::config::endpoints_or_loopback;
 use machine::Machine;
+use machine::systemd::{RancherServer, Unit};
 use model::{Distribution, EtcdConfig, MovedManifest};
 use net::{Pem, TlsError, TlsMaterial};
 
@@ -28,6 +29,18 @@ pub struct Installation {
 }
 
 impl Installation {
+    /// Returns `None` unless it is RKE2 or k3s, and its settings can be read.
+    pub async fn rancher_server(&self, machine: &dyn Machine) -> Option<RancherServer> {
+        let distribution = self.distribution.filter(|it| it.joins_automatically())?;
+        let unit = Unit::list(machine, &[self.unit.as_deref()?])
+            .await
+            .ok()?
+            .pop()?;
+        RancherServer::load(machine, distribution, Some(&unit))
+            .await
+            .ok()
+    }
+
     /// Reads the client certificates that `given` lacks, so that users who bring their own need no
     /// access to the node's. They are kept in memory only.
     pub(crate) async fn read_client_tls(

@@ -157,8 +157,11 @@ impl Member {
         }
         let machine = machine.and_then(Result::ok);
         self.machine.clone_from(&machine);
-        if let Some(node) = &discovered {
-            self.server = crate::recover::install::rancher::read_server(node).await;
+        if let (Some(machine), Some(installation)) = (
+            &machine,
+            discovered.as_ref().and_then(|it| it.installation.as_ref()),
+        ) {
+            self.server = installation.rancher_server(&**machine).await;
         }
         // The recovery will be refused, so open only what is needed to print the distribution's procedure.
         if distributions::has_own_procedure(request.observation) {

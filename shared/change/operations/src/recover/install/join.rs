@@ -35,6 +35,11 @@ impl Recovery {
     pub(crate) async fn start_new_cluster(&mut self) -> Result<(), Failure> {
         self.refresh_nodes().await?;
         self.update_snapshot_path().await?;
+        if self.record.prepared.is_some() {
+            self.adopt_restored_credentials().await?;
+        }
+        // Reading the snapshots takes time, in which a kubelet could register.
+        let own_nodes = self.missing_own_nodes().await?;
         let (node, _) = self.first_member().node_and_workspace()?;
         if !self.has_new_data(node) {
             let message = format!("{} does not have the restored data", node.view.place);
@@ -49,6 +54,8 @@ impl Recovery {
         let (client, revision) = self.wait_for_first_member(node).await?;
         let client = client.with_timeout(self.context.options.wait_timeout());
         self.enable_writes(&client, revision).await?;
+        self.add_own_nodes(&client, own_nodes).await?;
+        let (node, _) = self.first_member().node_and_workspace()?;
         self.close_replacements()?;
         let name = self.first_member().name();
         self.context.note(&format!("{name} accepts writes again"));

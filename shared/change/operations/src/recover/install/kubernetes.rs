@@ -1,35 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! After the restore of a backup, verifies Kubernetes and works out what is left for the operator.
+//! After the restore of a backup, verifies that the API servers can use it.
 
 use std::time::{Duration, Instant};
 
 use base::error::ShownError;
-use base::shell::{join, quote};
 use cluster::access::kube_options;
-use cluster::control_plane::{ApiServers, connect_from_node};
+use cluster::control_plane::connect_from_node;
 use diagnosis::rules::Commands;
 use engine::Failure;
-use kube_objects::Profile;
 use kubernetes::KubeTarget;
-use model::{Distribution, REVISION_BUMP};
+use model::REVISION_BUMP;
 use planner::RefusalId;
-use recovery::fit::Outcome;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::recover::Recovery;
-use crate::recover::record::KubernetesRestore;
 
 /// The server must decrypt every Secret to apply the selector, and sends none.
 const ALL_SECRETS: &str = "/api/v1/secrets?labelSelector=kubectl-etcd.invalid";
-/// The second depends on a role binding, which an older backup lacks.
-const ADMIN_CONFIGS: [&str; 2] = [
+/// The last depends on a role binding, which an older backup lacks.
+const ADMIN_CONFIGS: [&str; 4] = [
+    "/etc/rancher/k3s/k3s.yaml",
+    "/etc/rancher/rke2/rke2.yaml",
     "/etc/kubernetes/super-admin.conf",
     "/etc/kubernetes/admin.conf",
 ];
 const TIMEOUT: Duration = Duration::from_secs(90);
-const SETTINGS_FILE: &str = "cluster-settings.json";
-const ROLE: &str = "node-role.kubernetes.io/control-plane";
 
 /// The answer to a list of the Secrets.
 enum Secrets {
@@ -59,6 +55,16 @@ impl Secrets {
 
 impl Recovery {
     pub(crate) async fn verify_kubernetes(&mut self) -> Result<(), Failure> {
+        // An earlier release has started the cluster, or the data was still on the node then.
+        if let Some(nodes) = self.missing_own_nodes().await? {
+            let member = self.joined_member().unwrap_or(self.first_member());
+            let client = self
+                .context
+                .cluster
+                .client(&self.endpoint_of(member)?.to_string())
+                .await?;
+            self.add_own_nodes(&client, Some(nodes)).await?;
+        }
         let servers = self.api_servers().await;
         let mut results = Vec::new();
         for (node, machine, address) in &servers.addresses {
@@ -112,10 +118,8 @@ impl Recovery {
                 ));
                 Vec::new()
             });
-        self.record.kubernetes = Some(KubernetesRestore {
-            secrets,
-            remaining_steps,
-        });
+        let progress = self.record.kubernetes.get_or_insert_default();
+        (progress.secrets, progress.remaining_steps) = (secrets, remaining_steps);
         Ok(())
     }
 
@@ -178,168 +182,5 @@ impl Recovery {
         } else {
             format!("readable through the API server on {}", readable.join(", "))
         })
-    }
-
-    async fn remaining_steps(
-        &self,
-        servers: &ApiServers,
-    ) -> Result<Vec<(String, Vec<String>)>, ShownError> {
-        let Some(backup) = servers
-            .profile_of(&self.record.recovered_data()?.snapshot)
-            .await?
-        else {
-            return Ok(Vec::new());
-        };
-        // There is none if the cluster had no quorum.
-        let before = servers
-            .profile_of(&self.builder().overwritten_snapshot_path())
-            .await
-            .ok()
-            .flatten()
-            .unwrap_or_default();
-        let differs = servers
-            .compare(&backup)
-            .iter()
-            .any(|it| it.aspect == recovery::fit::Aspect::Ca && it.outcome == Outcome::Differs);
-        let is_other = differs
-            || self.record.choices.from_other_cluster
-            || before.cluster_uid.is_some() && before.cluster_uid != backup.cluster_uid;
-        let (commands, mut steps) = (Commands(&self.observation), Vec::new());
-        let mut add = |text: &str, lines: Vec<String>| {
-            steps.extend((!lines.is_empty()).then(|| (text.to_owned(), lines)))
-        };
-        let on_nodes = |verb: &str, names: &[&str], rest: &str| {
-            Vec::from_iter((!names.is_empty()).then(|| {
-                commands.kubectl(&format!("{verb} {}{rest}", join(names.iter().copied())))
-            }))
-        };
-        if self.observation.distribution() == Some(Distribution::Kubeadm)
-            && !servers.found.is_empty()
-        {
-            let members = self
-                .members
-                .iter()
-                .filter(|it| it.node.is_some())
-                .filter_map(|it| it.find_in(&self.observation));
-            let restarts = members.map(|it| commands.on_member(it, "systemctl restart kubelet"));
-            add(
-                "Restart the kubelets, also on the workers, so that they register and stop the pods that the backup lacks",
-                restarts.collect(),
-            );
-        }
-        if !is_other || servers.found.is_empty() {
-            return Ok(steps);
-        }
-        let here = Vec::from_iter(servers.found.iter().map(|it| it.node.as_str()));
-        let is_present = |name: &str| {
-            here.contains(&name)
-                || before.nodes.iter().any(|it| it.name == name)
-                || self.members.iter().any(|it| it.matches_name(name))
-        };
-        let absent = |is_control_plane| {
-            Vec::from_iter(
-                backup
-                    .nodes
-                    .iter()
-                    .filter(|it| it.is_control_plane == is_control_plane && !is_present(&it.name))
-                    .map(|it| it.name.as_str()),
-            )
-        };
-        add(
-            "Delete the old control plane's Nodes, which are not part of this cluster",
-            on_nodes("delete node", &absent(true), ""),
-        );
-        add(
-            "Delete the other old Nodes, except those whose machines will join this cluster",
-            on_nodes("delete node", &absent(false), ""),
-        );
-        let had_role = |profile: &Profile, name: &str| {
-            profile
-                .nodes
-                .iter()
-                .any(|it| it.name == name && it.is_control_plane)
-        };
-        let new = Vec::from_iter(
-            here.iter()
-                .copied()
-                .filter(|it| had_role(&before, it) && !had_role(&backup, it)),
-        );
-        let tainted = Vec::from_iter(new.iter().copied().filter(|name| {
-            before
-                .nodes
-                .iter()
-                .any(|it| it.name == *name && it.has_role_taint)
-        }));
-        let marks = [
-            on_nodes("label node", &new, &format!(" {ROLE}= --overwrite")),
-            on_nodes(
-                "taint node",
-                &tainted,
-                &format!(" {ROLE}:NoSchedule --overwrite"),
-            ),
-        ];
-        add(
-            "Mark the new control-plane Nodes as they were before",
-            marks.concat(),
-        );
-        let settings = self.save_settings(&backup, &before)?;
-        let apply = settings.iter().map(|path| {
-            commands.kubectl(&format!(
-                "apply --server-side --force-conflicts -f {}",
-                quote(path)
-            ))
-        });
-        add(
-            "Give kubeadm and kube-proxy this cluster's address and CA again",
-            apply.collect(),
-        );
-        if backup
-            .values
-            .iter()
-            .any(|it| it.resource.as_str() == "daemonsets.apps")
-        {
-            add(
-                "Restart the system pods, so that they use these settings",
-                vec![
-                    commands
-                        .kubectl("rollout restart daemonset,deployment --namespace kube-system"),
-                ],
-            );
-        }
-        Ok(steps)
-    }
-
-    /// Saves the ConfigMaps that the installer wrote and the restore has replaced. Returns the file, if there are any.
-    fn save_settings(
-        &self,
-        backup: &Profile,
-        before: &Profile,
-    ) -> Result<Option<String>, ShownError> {
-        let mut items = Vec::new();
-        for (key, data) in &before.settings {
-            let mut data = data.clone();
-            // These are signatures by bootstrap tokens that no longer exist.
-            data.retain(|name, _| !name.starts_with("jws-"));
-            if data.iter().any(|(name, text)| {
-                backup.settings.get(key).and_then(|it| it.get(name)) != Some(text)
-            }) {
-                items.push(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"namespace": key.namespace, "name": key.name}, "data": data}));
-            }
-        }
-        if items.is_empty() {
-            return Ok(None);
-        }
-        self.context.journal()?.save_json(
-            SETTINGS_FILE,
-            &json!({"apiVersion": "v1", "kind": "List", "items": items}),
-        )?;
-        Ok(Some(
-            self.context
-                .run()
-                .folder
-                .join(SETTINGS_FILE)
-                .display()
-                .to_string(),
-        ))
     }
 }

@@ -5,7 +5,11 @@
 pub(super) mod join;
 mod kubernetes;
 pub(super) mod lost_member;
+mod own_nodes;
 pub(super) mod rancher;
+mod remaining;
+mod reset;
 pub(super) mod rollback;
 pub(super) mod steps;
+pub(super) mod tokens;
 mod writes;

@@ -4,11 +4,11 @@
 //! can do it. The run puts a snapshot on the first member's node, stops for the operator, and is then resumed.
 
 use base::shell::join;
-use cluster::access::DiscoveredNode;
 use diagnosis::distributions::rancher::quota::{has_room, quota_for, set_quota};
 use diagnosis::distributions::rancher::reset::{ETCD_DATA_PATH, JOIN_CONFIG};
 use engine::{Failure, refuse};
-use machine::systemd::{RancherServer, SettingSource, Unit};
+use machine::systemd::SettingSource;
+use model::Distribution;
 use planner::{Refusal, RefusalId};
 use recovery::gate::Clearance;
 use recovery::{Loss, Uncertainty};
@@ -19,25 +19,7 @@ use crate::recover::evidence::member::Member;
 use crate::recover::record::PreparedRestore;
 
 /// The printed command renames the snapshot to this, so that it cannot discard writes by running twice.
-const USED_SNAPSHOT: &str = "snapshot-used.db";
-
-/// Returns `None` unless the node runs RKE2 or k3s, and its settings can be read.
-pub(crate) async fn read_server(node: &DiscoveredNode) -> Option<RancherServer> {
-    let (machine, installation) = (
-        node.machine.as_ref().ok()?.as_ref(),
-        node.installation.as_ref()?,
-    );
-    let distribution = installation
-        .distribution
-        .filter(|it| it.joins_automatically())?;
-    let unit = Unit::list(machine, &[installation.unit.as_deref()?])
-        .await
-        .ok()?
-        .pop()?;
-    RancherServer::load(machine, distribution, Some(&unit))
-        .await
-        .ok()
-}
+pub(super) const USED_SNAPSHOT: &str = "snapshot-used.db";
 
 impl Member {
     /// Whether its `server` setting cannot be overridden, so that the server which it names must join first.
@@ -57,38 +39,11 @@ impl Recovery {
             || self.reached_nodes().any(|(_, node)| node.view.joins_itself)
     }
 
-    /// The restore rejects `token-file`, and a token in the unit cannot be printed.
-    pub(crate) async fn check_restore_token(&self) -> Result<(), Failure> {
-        let first = self.first_member();
-        let (Some(server), Some(workspace)) = (&first.server, &first.workspace) else {
-            return Ok(());
-        };
-        let path = server.data_path("server/token");
-        let is_in_file = server
-            .occurrences("token")
-            .any(|(_, source)| matches!(source, SettingSource::File(_)));
-        if is_in_file
-            || workspace
-                .metadata(&path)
-                .await?
-                .is_some_and(|it| it.size_bytes > 0)
-        {
-            return Ok(());
-        }
-        let sentence = format!(
-            "the restore needs the cluster's token, but {path} is missing or empty on the node of {}",
-            first.name()
-        );
-        refuse(Refusal::new(
-            RefusalId::CannotRecoverHere,
-            sentence,
-            "copy that file from another server or from a backup",
-        ))
-    }
-
     /// Puts the recovered data on the first member's node, with a higher revision and without alarms. The restore
     /// would wait forever for another member's alarm (k3s `pkg/etcd/etcd.go`, Reset and clearAlarms).
     pub(crate) async fn prepare_restore(&mut self) -> Result<(), Failure> {
+        self.check_recovered_tokens("Then run this command again.")
+            .await?;
         let data = self.record.recovered_data()?;
         let revision = self.builder().new_revision(data);
         let path = self
@@ -127,6 +82,10 @@ impl Recovery {
         self.refresh_nodes().await?;
         self.check_locked_nodes_reachable()?;
         self.check_restore_has_ended().await?;
+        let has_failed = self.undo_failed_reset().await?;
+        if has_failed {
+            self.refresh_nodes().await?;
+        }
         let mut changed = Vec::new();
         for (position, node) in self.locked_nodes() {
             if self.has_log_changed(position).await? && node.view.data.identity.is_some() {
@@ -141,6 +100,7 @@ impl Recovery {
             node.manager.stop().await?;
             let restored = workspace.verify_database(&workspace.paths.database()).await;
             if restored.is_ok_and(|it| it.revision >= Some(prepared.revision)) {
+                self.record_moved_data().await?;
                 if self.has_newer_set_aside_log().await? {
                     self.doubt_result(vec![self.first_member().name().to_owned()]);
                 }
@@ -169,7 +129,25 @@ impl Recovery {
             }
             result => result?,
         };
-        let mut refusal = self.restore_refusal(prepared, &clearance)?;
+        let first = self.first_member();
+        let (_, workspace) = first.node_and_workspace()?;
+        let has_data = workspace
+            .metadata(&workspace.paths.member_dir())
+            .await?
+            .is_some();
+        let has_kept_data = workspace.metadata(&self.kept_data_path()?).await?.is_some();
+        let mut refusal =
+            self.restore_refusal(prepared, (has_data && !has_kept_data).then_some(&clearance))?;
+        if has_failed {
+            refusal.sentence = format!(
+                "the restore on the node of {} did not finish, and must be repeated",
+                first.name()
+            );
+            refusal.remedy = format!(
+                "Its output has the cause. The member has its old data again. {}",
+                refusal.remedy
+            );
+        }
         if changed.is_empty() {
             // Someone may have removed a guard.
             for (_, node) in self
@@ -188,6 +166,8 @@ impl Recovery {
             self.doubt_result(changed);
             self.save_record()?;
         }
+        let next = format!("Then run `{}`.", self.context.resume_command());
+        self.check_recovered_tokens(&next).await?;
         refuse(refusal)
     }
 
@@ -201,79 +181,15 @@ impl Recovery {
 
     /// Whether a restore has set aside a log that was written after the source was chosen.
     async fn has_newer_set_aside_log(&self) -> Result<bool, Failure> {
-        let (_, workspace) = self.first_member().node_and_workspace()?;
-        let names = workspace
-            .machine
-            .list(&workspace.paths.data_dir)
-            .await
-            .map_err(|error| workspace.error("list the old data", error))?;
-        for name in names.iter().filter(|it| it.starts_with("etcd-old-")) {
-            let files = workspace
-                .list_files(&workspace.paths.in_data_dir(&format!("{name}/member/wal")))
-                .await?;
-            if files.iter().any(|(name, file)| {
-                name.ends_with(".wal")
-                    && Some(file.modified()) > self.first_member().record.log_modified
-            }) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        let directories = self.moved_data().await?.into_iter();
+        Ok(directories.map(|it| it.1).max() > Some(self.first_member().record.log_modified))
     }
 
-    async fn check_restore_has_ended(&self) -> Result<(), Failure> {
-        let (node, workspace) = self.first_member().node_and_workspace()?;
-        let machine = workspace.machine.as_ref();
-        let ids = machine
-            .process_ids(&["rke2", "rke2 server", "k3s", "k3s server", "k3s-server"])
-            .await;
-        for pid in ids.map_err(|error| workspace.error("list the processes", error))? {
-            let is_server = machine
-                .process_strings(pid, "cmdline")
-                .await
-                .join(" ")
-                .contains(" server");
-            let is_in_pod = machine
-                .read_text(&format!("/proc/{pid}/cgroup"))
-                .await
-                .is_ok_and(|it| it.contains("kubepods"));
-            if is_server && !is_in_pod && !node.view.restarts_by_itself {
-                return Err(Failure::failed_with_hint(
-                    format!(
-                        "the restore is still running on {} (pid {pid})",
-                        machine.name()
-                    ),
-                    "Wait until it has ended.",
-                ));
-            }
-        }
-        Ok(())
-    }
-
-    /// Refuses a rollback once the restore has moved the first member's data.
-    pub(crate) async fn check_restore_not_run(&self) -> Result<(), Failure> {
-        if self.record.prepared.is_none() || self.first_member().node.is_none() {
-            return Ok(());
-        }
-        self.check_restore_has_ended().await?;
-        if !self.has_log_changed(self.first_position()).await? {
-            return Ok(());
-        }
-        let sentence = format!(
-            "the data of {} was restored or changed",
-            self.first_member().name()
-        );
-        refuse(
-            Refusal::new(RefusalId::TooLate, sentence, "resume the recovery instead")
-                .with_commands([self.context.resume_command()]),
-        )
-    }
-
-    /// The printed command sets the first member's data aside.
+    /// With a clearance, the printed command first sets the member's data aside. Releases before 1.28 would open it.
     fn restore_refusal(
         &self,
         prepared: &PreparedRestore,
-        _: &Clearance,
+        clearance: Option<&Clearance>,
     ) -> Result<Refusal, Failure> {
         let first = self.first_member();
         let (_, workspace) = first.node_and_workspace()?;
@@ -318,11 +234,15 @@ impl Recovery {
             format!("--cluster-reset-restore-path={file}"),
         ];
 
-        let commands = [
-            join(["mv", &workspace.scratch_path(UPLOADED_SNAPSHOT), &file]),
-            join(["mkdir", "-p", &server.data_path(ETCD_DATA_PATH)]),
-            join(reset.words.iter().chain(&flags).map(String::as_str)),
-        ];
+        let (data, kept) = (server.data_path(ETCD_DATA_PATH), self.kept_data_path()?);
+        let mut commands = vec![join([
+            "mv",
+            &workspace.scratch_path(UPLOADED_SNAPSHOT),
+            &file,
+        ])];
+        commands.extend(clearance.map(|_| join(["mv", "-T", &data, &kept])));
+        commands.push(join(["mkdir", "-p", &data]));
+        commands.push(join(reset.words.iter().chain(&flags).map(String::as_str)));
         let omitted = match reset.omitted.join(", ").as_str() {
             "" => String::new(),
             names => format!(" The command omits {names}, which can hold credentials."),
@@ -349,10 +269,12 @@ impl Recovery {
             ..Refusal::new(
                 RefusalId::NotOursToChange,
                 sentence,
-                format!(
-                    "{remedy}\n{}",
-                    planner::untested_on("a real RKE2 or k3s server")
-                ),
+                match server.distribution {
+                    Distribution::Rke2 => {
+                        format!("{remedy}\n{}", planner::untested_on("a real RKE2 server"))
+                    }
+                    _ => remedy.to_owned(),
+                },
             )
         })
     }

@@ -126,6 +126,7 @@ impl Recovery {
         }
         self.too_late_refusal().map_or(Ok(()), refuse)?;
         let changed_by_others = self.undo().await?;
+        self.warn_of_changed_tokens().await;
         // `too_late_refusal` allows a started cluster only if its sole member was destroyed.
         if self.has_new_cluster_started() {
             let name = self.first_member().name();
@@ -167,6 +168,7 @@ impl Recovery {
                 node.manager.lock(lock).await?;
                 continue;
             }
+            self.return_credentials(&self.members[position]).await?;
             if let Some(saved) = self.saved_definition(position)? {
                 let name = self.members[position].name();
                 let has_run_since_stop = self.has_run_since_stop(position).await?;

@@ -149,7 +149,7 @@ impl Recovery {
             rejoins(it) && it.record.replacement.is_none() && !self.context.has_begun()
         });
         let checks = members
-            .map(|it| way_back::check(&self.context, &view, &it.record.target, Horizon::Rejoin));
+            .map(|it| way_back::check(&self.context, &view, &it.record.target, Horizon::Restore));
         let results = futures_util::future::join_all(checks).await;
         Failure::check_refusals(results.into_iter().flat_map(|it| it.refusals).collect())
     }

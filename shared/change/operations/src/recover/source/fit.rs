@@ -8,27 +8,35 @@ use cluster::control_plane::EtcdNode;
 use db_report::BackupFacts;
 use engine::Failure;
 use planner::{Refusal, RefusalId};
+use recovery::fit::TokenUse;
 use std::sync::Arc;
 
 use super::plan::Plan;
 use crate::recover::Recovery;
+use crate::recover::install::tokens::check_tokens;
 use crate::recover::record::KubernetesRestore;
 
 impl Recovery {
     pub(crate) async fn api_servers(&self) -> ApiServers {
-        // RKE2 and k3s write the certificates and keys again from the restored data.
-        if self.is_restored_by_operator() {
-            return ApiServers::default();
-        }
-        let nodes = self.members.iter().map(|member| EtcdNode {
-            name: member
-                .find_in(&self.observation)
-                .and_then(|it| it.process.as_ref()?.node.as_deref())
-                .unwrap_or(member.name())
-                .to_owned(),
-            machine: member.workspace.as_ref().map(|it| Arc::clone(&it.machine)),
-            client_url: member.record.target.client_urls.first().cloned(),
-        });
+        let nodes = self
+            .members
+            .iter()
+            .enumerate()
+            .map(|(position, member)| EtcdNode {
+                name: member
+                    .find_in(&self.observation)
+                    .and_then(|it| it.process.as_ref()?.node.as_deref())
+                    .unwrap_or(member.name())
+                    .to_owned(),
+                machine: member.workspace.as_ref().map(|it| Arc::clone(&it.machine)),
+                client_url: member.record.target.client_urls.first().cloned(),
+                server: member.server.clone().map(|server| {
+                    match position == self.first_position() {
+                        true => (server, &[TokenUse::Start, TokenUse::Reset][..]),
+                        false => (server, &[TokenUse::Start][..]),
+                    }
+                }),
+            });
         ApiServers::on(nodes.collect()).await
     }
 
@@ -50,6 +58,10 @@ impl Recovery {
             ));
             plan.fit = servers.compare(profile);
             self.record.kubernetes = Some(KubernetesRestore::default());
+        }
+        if let Err(failure) = check_tokens(&plan.fit, "Then run this command again.") {
+            plan.differences = Default::default();
+            return Err(failure);
         }
         // A log that is replayed on the backup may have encrypted its values again since.
         if self.record.choices.source.is_none() && !self.record.choices.salvage {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Rules for the RKE2 or k3s server that manages a member.
+//! Rules for the RKE2, k3s or Talos server that manages a member.
 
 use base::plugin::Plugin;
 use planner::Need;
@@ -12,7 +12,7 @@ use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
     name: "servers",
-    rules: &[FAILING, NEEDS_NODE],
+    rules: &[FAILING, NEEDS_NODE, NEEDS_TALOSCTL],
     check,
 };
 
@@ -42,6 +42,38 @@ const NEEDS_NODE: Rule = Rule {
              pod, use `--ssh USER@SERVER` instead.",
     reference: "docs/guides/services.md",
 };
+
+const NEEDS_TALOSCTL: Rule = Rule {
+    id: "access-needs-talosctl",
+    title: "a kubeconfig does not reach the etcd of Talos",
+    severity: Severity::Warning,
+    rank: rank::INDEPENDENT,
+    condition: "only the Kubernetes API of a Talos cluster was reached",
+    authority: "Talos",
+    meaning: "Talos runs etcd outside Kubernetes, and has no ssh. This says nothing about the members.",
+    need: Need::Attention,
+    remedy: "Save what Talos knows about the members, and diagnose that.",
+    reference: "docs/guides/saved-logs.md",
+};
+
+/// The commands that save the members' status and logs, and diagnose them.
+fn talos_finding(view: &ClusterView<'_>) -> Finding {
+    let hosts = Vec::from_iter(
+        view.members
+            .iter()
+            .filter_map(|it| model::url::host(it.endpoint())),
+    );
+    let talosctl = format!("talosctl --nodes {}", base::shell::quote(&hosts.join(",")));
+    let commands = [
+        planner::Command::read(format!("{talosctl} etcd status > etcd-status.txt")),
+        planner::Command::read(format!("{talosctl} logs etcd > etcd.log")),
+        planner::Command::read(Plugin::Health.line("logs etcd-status.txt etcd.log")),
+    ];
+    let cause = "the API server responds, but etcd's certificates are only on the machines";
+    NEEDS_TALOSCTL
+        .finding(Subject::Access, cause)
+        .with_commands(commands)
+}
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(view.members.iter().filter_map(|it| failing_unit(view, it)));
@@ -85,10 +117,13 @@ fn failing_unit(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findi
 
 /// Replaces what only follows from the missing access with what the API server knows.
 pub(crate) fn merge_missing_access(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    if !view.sees_only_k3s_api() {
+    if !view.sees_only_api() {
         return;
     }
     findings.retain(|it| matches!(it.subject, Subject::Node { .. }));
+    if view.observation.distribution() == Some(model::Distribution::Talos) {
+        return findings.push(talos_finding(view));
+    }
     let mut finding = NEEDS_NODE.finding(
         Subject::Access,
         "the API server responds, but etcd's certificates are only on the servers",

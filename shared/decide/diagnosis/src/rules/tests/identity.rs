@@ -307,3 +307,17 @@ fn a_member_that_the_majority_may_have_left_behind_is_neither_started_nor_replac
         );
     }
 }
+
+#[test]
+fn a_wiped_first_member_that_follows_its_old_leader_has_split_off() {
+    let mut observation = cluster(3);
+    let first = member_mut(&mut observation, 1);
+    first.member_list = member(1, &[listed(1)]).member_list;
+    first.linearizable_read = model::Probe::failed(model::ProbeErrorKind::NoAnswer, "timed out");
+    for member in &mut observation.members {
+        if let model::Probe::Answered { value, .. } = &mut member.status {
+            value.leader = id(2);
+        }
+    }
+    assert_eq!(finding_ids(&assess(observation))[0], "split-cluster");
+}

@@ -388,14 +388,13 @@ fn the_first_member_of_an_unfinished_recovery_is_not_a_healthy_cluster() {
     assert!(commands.any(|it| it.contains(&format!("resume {run}"))));
 }
 
-#[test]
-fn a_kubeconfig_of_k3s_gives_no_finding_about_the_cluster() {
+fn with_only_a_kubeconfig(distribution: model::Distribution) -> model::Observation {
     let mut observation: model::Observation =
         serde_json::from_str(include_str!("kubeadm-not-ready.json")).unwrap();
     (observation.access.via, observation.access.distribution) =
-        (model::Via::Api, Some(model::Distribution::K3s));
+        (model::Via::Api, Some(distribution));
     let kubernetes = observation.kubernetes.as_mut().unwrap();
-    kubernetes.etcd.as_mut().unwrap().distribution = Some(model::Distribution::K3s);
+    kubernetes.etcd.as_mut().unwrap().distribution = Some(distribution);
     for node in &mut kubernetes.nodes {
         (node.ready, node.etcd_condition) = (Some(true), Some("True: a voter".to_owned()));
     }
@@ -406,6 +405,23 @@ fn a_kubeconfig_of_k3s_gives_no_finding_about_the_cluster() {
             ..Default::default()
         };
     }
+    observation
+}
+
+#[test]
+fn a_kubeconfig_of_talos_leads_to_talosctl() {
+    let report = crate::rules::assess(with_only_a_kubeconfig(model::Distribution::Talos));
+    assert_eq!(finding_ids(&report), ["access-needs-talosctl"]);
+    let plan = serde_json::to_string(&report.plan).unwrap();
+    assert!(
+        plan.contains("logs etcd > etcd.log") && !plan.contains("--ssh"),
+        "{plan}"
+    );
+}
+
+#[test]
+fn a_kubeconfig_of_k3s_gives_no_finding_about_the_cluster() {
+    let observation = with_only_a_kubeconfig(model::Distribution::K3s);
     let blockers = crate::view::ClusterView::new(&observation).defrag_blockers();
     assert_eq!(blockers[0].id, planner::RefusalId::NodeUnreachable);
     let report = crate::rules::assess(observation);

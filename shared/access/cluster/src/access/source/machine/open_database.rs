@@ -108,7 +108,7 @@ fn mapped_database(maps: &str) -> Option<&str> {
         .filter_map(|line| line.get(line.find('/')?..))
         .filter(|path| path.trim_end_matches(DELETED).ends_with("/snap/db"))
         // k3s reads a temporary copy when it starts.
-        .filter(|path| !path.contains("/etcd-tmp/"))
+        .filter(|path| !path.contains("/etcd-tmp/") && !path.contains("/tmp-etcd/"))
         .min_by_key(|path| path.ends_with(DELETED))
 }
 

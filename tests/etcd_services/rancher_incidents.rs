@@ -1,0 +1,109 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Whole incidents on one k3s cluster, each ended by the printed commands alone.
+
+use std::time::Duration;
+
+use lab::Style::K3s;
+use lab::{Output, Writers, assert_contains, assert_lacks, health_binary, printed_commands};
+
+use crate::operator::{Operator, REPLACE};
+use crate::rancher_faults::{
+    follow_restore_steps, ids, lose_two_members, report_with, run_printed,
+};
+
+const UNIT_FILE: &str = "/etc/systemd/system/k3s.service";
+
+fn preflight_guards_a_reboot(operator: &Operator) {
+    let preflight = |code, phrase: &str| {
+        operator.expect(health_binary(), "preflight n2 --ssh n1", code, &[phrase])
+    };
+    preflight(0, "n2 may be rebooted");
+    operator.shell(1, "systemctl disable k3s");
+    preflight(4, "k3s.service is disabled");
+    operator.shell(1, "systemctl enable k3s");
+    preflight(0, "would start");
+    operator.shell(1, "echo 'node-label: [a=b]' >>/etc/rancher/k3s/config.yaml");
+    preflight(1, "config.yaml\" has changed since the last start");
+    operator.shell(
+        1,
+        &format!("sed -i 's/lab-join/other/' {UNIT_FILE}; systemctl daemon-reload"),
+    );
+    preflight(4, &format!("the token in {UNIT_FILE} is not the one"));
+    operator.replace("restart n2 --ssh n1 --yes", 3, &["the token in"]);
+    operator.shell(
+        1,
+        &format!("sed -i 's/other-token/lab-join-token/' {UNIT_FILE}; systemctl daemon-reload"),
+    );
+    operator.replace("restart n2 --ssh n1 --yes", 0, &[]);
+    operator.wait_until_active();
+    preflight(0, "would start");
+}
+
+fn a_stopped_server_is_started(operator: &Operator) {
+    operator.shell(2, "systemctl stop k3s");
+    let report = operator.health();
+    assert_eq!(ids(&report)[0], "process-stopped");
+    assert_lacks(&report["findings"], "lease-lost");
+    operator.replace("repair --ssh n1 --yes", 0, &[]);
+    operator.wait_until_active();
+}
+
+/// Without data and without `server`, it creates a cluster that has the ids of the old one.
+fn the_wiped_first_server_rejoins(operator: &Operator) {
+    operator.shell(
+        0,
+        "systemctl stop k3s; rm -r /var/lib/rancher/k3s/server/db; systemctl start --no-block k3s",
+    );
+    report_with(operator, "split-cluster");
+    let question = Output::of(&mut operator.command(REPLACE, "repair --ssh n2 --yes")).text();
+    println!("{question}");
+    assert_lacks(&question, "data-in-use");
+    // The first choice keeps the data of the running cluster.
+    run_printed(
+        operator,
+        printed_commands(&question)
+            .find(|it| it.contains("--keep"))
+            .unwrap(),
+    );
+    operator.wait_until_active();
+}
+
+fn a_lost_quorum_is_repaired(operator: &Operator) {
+    lose_two_members(operator);
+    operator.replace("repair --ssh n3 --yes", 3, &["--etcd-binary"]);
+    let etcd = operator.lab.node(0).folder().join("usr/lib/stand-in/etcd");
+    let repair = format!("repair --ssh n3 --yes --etcd-binary {}", etcd.display());
+    follow_restore_steps(
+        operator,
+        &operator.expect(REPLACE, &repair, 3, &["must now restore it"]),
+    );
+}
+
+#[test]
+fn k3s_loses_no_write_in_any_incident() {
+    let operator = &Operator::new("k3s-incidents", [K3s; 3]);
+    let lab = &operator.lab;
+    preflight_guards_a_reboot(operator);
+    // The wiped server would acknowledge writes to its own cluster.
+    let urls = [1, 2].map(|it| lab.node(it).client_url());
+    let writers =
+        Writers::start(&urls, &lab.client_files(), 2, Duration::from_millis(100)).unwrap();
+    a_stopped_server_is_started(operator);
+    the_wiped_first_server_rejoins(operator);
+    lab.corrupt(1).unwrap();
+    operator.advice();
+    operator.replace("repair --ssh n1 --yes", 0, &[]);
+    a_lost_quorum_is_repaired(operator);
+    let written = writers.stop();
+    operator.reboot_all();
+    lab.wait_healthy().unwrap();
+    assert!(!written.acknowledged.is_empty());
+    for node in 0..3 {
+        assert_eq!(written.missing(lab.etcdctl(node)).unwrap(), [""; 0]);
+    }
+    assert_contains(
+        &operator.expect(health_binary(), "preflight --ssh n1", 0, &[]),
+        "every member would start",
+    );
+}
