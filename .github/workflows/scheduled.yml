@@ -93,3 +93,28 @@ jobs:
         run: >-
           sudo --preserve-env=HOME,CARGO_HOME,RUSTUP_HOME
           env "PATH=$PATH" CARGO_INCREMENTAL=0 "LAB_ETCD_DIR=/opt/$RELEASE" cargo xtask soak incidents
+  rancher:
+    # No distribution packages these, so the other jobs use stand-ins.
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { program: k3s, repository: k3s-io/k3s, asset: k3s, variable: LAB_K3S_BINARY }
+          - { program: rke2, repository: rancher/rke2, asset: rke2.linux-amd64, variable: LAB_RKE2_BINARY }
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      - name: Install the current release
+        working-directory: ${{ runner.temp }}
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          gh release download --repo ${{ matrix.repository }} --pattern ${{ matrix.asset }} --pattern sha256sum-amd64.txt
+          sha256sum --check --ignore-missing sha256sum-amd64.txt
+          sudo install -D ${{ matrix.asset }} /opt/rancher/${{ matrix.program }}
+      - name: Run its tests
+        run: >-
+          sudo --preserve-env=HOME,CARGO_HOME,RUSTUP_HOME
+          env "PATH=$PATH" CARGO_INCREMENTAL=0 ${{ matrix.variable }}=/opt/rancher/${{ matrix.program }}
+          sh -c 'cargo xtask setup && cargo test --workspace --features lab --test etcd_services -- --test-threads 1 ${{ matrix.program }}'

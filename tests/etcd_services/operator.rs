@@ -33,7 +33,10 @@ pub struct Operator {
 
 impl Operator {
     pub fn new<const N: usize>(name: &str, styles: [Style; N]) -> Self {
-        let lab = ServiceLab::up(name, &styles).unwrap();
+        Self::of(ServiceLab::up(name, &styles).unwrap())
+    }
+
+    pub fn of(lab: ServiceLab) -> Self {
         let user = User::default().env("PATH", lab.search_path());
         Self { lab, user }
     }

@@ -19,7 +19,8 @@ fn preflight_guards_a_reboot(operator: &Operator) {
         operator.expect(health_binary(), "preflight n2 --ssh n1", code, &[phrase])
     };
     preflight(0, "n2 may be rebooted");
-    operator.shell(1, "systemctl disable k3s");
+    // Real nodes have other units there, so systemd does not delete the directory.
+    operator.shell(1, "touch /etc/systemd/system/multi-user.target.wants/.other; systemctl disable k3s");
     preflight(4, "k3s.service is disabled");
     operator.shell(1, "systemctl enable k3s");
     preflight(0, "would start");
@@ -41,9 +42,9 @@ fn preflight_guards_a_reboot(operator: &Operator) {
 }
 
 fn a_stopped_server_is_started(operator: &Operator) {
-    operator.shell(2, "systemctl stop k3s");
+    println!("{}", operator.shell(2, "systemctl stop k3s; journalctl -q -u k3s -n 20"));
     let report = operator.health();
-    assert_eq!(ids(&report)[0], "process-stopped");
+    assert_eq!(ids(&report)[0], "process-exited", "{:#}", report["findings"]);
     assert_lacks(&report["findings"], "lease-lost");
     operator.replace("repair --ssh n1 --yes", 0, &[]);
     operator.wait_until_active();

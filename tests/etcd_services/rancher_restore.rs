@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use lab::Style::{K3s, Rke2};
-use lab::{Style, assert_contains, assert_lacks, health_binary};
+use lab::{ServiceLab, Style, assert_contains, assert_lacks, health_binary};
 
 use crate::operator::{Operator, REPLACE};
 use crate::rancher_faults::run_restore_steps;
@@ -21,17 +21,15 @@ fn server_directory(operator: &Operator) -> &str {
         .trim_end_matches("/db/etcd")
 }
 
-/// Changes the settings and `server/token` on every node.
+/// Changes the settings and `server/token`.
+fn token_script(style: Style, from: &str, to: &str) -> String {
+    let token = style.data_dir().replace("db/etcd", "token");
+    format!("grep -rl {from} /etc/rancher /etc/systemd/system | xargs -r sed -i s/{from}/{to}/; echo {to} >{token}; systemctl daemon-reload;")
+}
+
 fn change_token(operator: &Operator, from: &str, to: &str) {
-    let server = server_directory(operator);
-    for node in 0..operator.lab.nodes().len() {
-        let edit = format!(
-            "grep -rl {from} /etc/rancher /etc/systemd/system | xargs -r sed -i s/{from}/{to}/"
-        );
-        operator.shell(
-            node,
-            &format!("{edit}; echo {to} >{server}/token; systemctl daemon-reload"),
-        );
+    for node in 0..3 {
+        operator.shell(node, &token_script(operator.lab.style(node), from, to));
     }
 }
 
@@ -51,11 +49,9 @@ fn etcdctl(operator: &Operator, node: usize, words: &str) -> String {
 }
 
 fn save_old_cluster(style: Style, backup: &Path) {
-    let operator = &Operator::new("old-servers", [style]);
-    let (unit, server) = (style.unit(), server_directory(operator));
-    operator.shell(0, &format!("systemctl stop {unit}; while pkill -KILL -f '^etcd --config'; do sleep 1; done; rm -r {server}/db {server}/cred {server}/../agent/pod-manifests || true"));
-    change_token(operator, Style::TOKEN, OLD_TOKEN);
-    operator.shell(0, &format!("systemctl start {unit}"));
+    let script = token_script(style, Style::TOKEN, OLD_TOKEN);
+    let operator = &Operator::of(ServiceLab::after(&format!("old-{style:?}").to_lowercase(), &[style], &script).unwrap());
+    etcdctl(operator, 0, "get --keys-only /registry/configmaps/kube-system/kube-root-ca.crt | grep ca");
     etcdctl(operator, 0, "put /cluster old");
     let path = backup.display();
     operator.replace(&format!("snapshot {path} --ssh n1"), 0, &[]);
@@ -90,7 +86,7 @@ fn restore_onto_new_servers(style: Style) {
     let directory = tempfile::tempdir().unwrap();
     let backup = directory.path().join("backup.db");
     save_old_cluster(style, &backup);
-    let operator = &Operator::new("new-servers", [style; 3]);
+    let operator = &Operator::new(&format!("new-{style:?}").to_lowercase(), [style; 3]);
     etcdctl(operator, 0, "put /cluster new");
     let restore = format!(
         "recover --snapshot {} --from-other-cluster --ssh n1 --yes",

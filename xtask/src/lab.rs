@@ -51,7 +51,7 @@ pub struct Up {
         value_parser = |text: &str| text.parse::<EtcdRelease>())]
     etcd: EtcdRelease,
     /// Create kubeadm control plane nodes with kubelets, static pods and stacked etcd
-    #[arg(long, conflicts_with_all = ["nodes", "no_api", "engine"])]
+    #[arg(long, conflicts_with_all = ["no_api", "engine"])]
     kubeadm: bool,
     /// Create one kubeadm node with a pod network, for StatefulSets
     #[arg(long, requires = "kubeadm", conflicts_with = "members")]

@@ -388,6 +388,8 @@ def reset_cluster():
         for pid in (POD_GROUP / "cgroup.procs").read_text().split():
             os.kill(int(pid), signal.SIGKILL)
     MANIFEST.unlink(missing_ok=True)
+    if not configured_token() and (SERVER / "cred/passwd").exists():
+        TOKEN.write_text((SERVER / "cred/passwd").read_text())
     if snapshot:
         # It sets no cluster token, and does not raise the revision.
         DATA.rename(f"{DATA}-old-{int(time.time())}")

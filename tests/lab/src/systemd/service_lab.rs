@@ -52,7 +52,12 @@ pub struct ServiceLab {
 impl ServiceLab {
     /// Starts a healthy cluster with data, with one node for each style.
     pub fn up(name: &str, styles: &[Style]) -> Result<Self> {
-        Self::start(name, styles, "", Origin::Founded(EtcdRelease::Sid))
+        Self::after(name, styles, "")
+    }
+
+    /// Like [`Self::up`], but each node first runs `script`, which ends with a semicolon.
+    pub fn after(name: &str, styles: &[Style], script: &str) -> Result<Self> {
+        Self::start(name, styles, script, Origin::Founded(EtcdRelease::Sid))
     }
 
     /// Like [`Self::up`], with etcd's default timeouts on the nodes of [`Style::Etcdadm`].
@@ -182,7 +187,7 @@ impl ServiceLab {
             let enable = format!("systemctl enable --now {}", style.unit());
             if style.joins_itself() {
                 // Servers join one at a time.
-                lab.shell(index, &enable)?;
+                lab.shell(index, &format!("{before_start}{enable}"))?;
             } else if origin == Origin::Grown {
                 lab.join(index, &format!("{before_start}{enable}"))?;
             } else {

@@ -228,7 +228,8 @@ impl Style {
         };
         let binary = node.folder().join("usr/local/bin").join(program);
         if let Some(real) = self.real_binary() {
-            link(Path::new(&real), &binary)?;
+            // Each new link would change the time that `preflight` compares.
+            copy(Path::new(&real), &binary)?;
         } else {
             write(&binary, include_str!("rancher_stand_in.py"))?;
             files::set_mode(&binary, 0o755)?;

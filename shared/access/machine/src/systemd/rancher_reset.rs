@@ -41,6 +41,10 @@ impl RancherServer {
                 push_unless_secret(&mut words, &format!("--{key}"), value);
             }
         }
+        // Otherwise the reset would first overwrite that file with the password of the server's present cluster.
+        if self.get("token-file").is_none() && self.value_from_files("token").is_none_or(str::is_empty) {
+            words.push(format!("--token-file={}", self.data_path("server/token")));
+        }
         ResetCommand { words, omitted }
     }
 }
