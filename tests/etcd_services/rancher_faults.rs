@@ -319,7 +319,10 @@ fn prepare_restore(operator: &Operator) -> String {
 /// Runs the printed commands on their nodes, and then the printed `resume`.
 pub fn run_restore_steps(operator: &Operator, text: &str) {
     let (lab, mut node) = (&operator.lab, None);
-    for line in text.replace("&&\n", "&&").lines().map(str::trim) {
+    // `repair` prints its plan first.
+    let steps = text.split_once("hint: Every server is stopped").unwrap().1;
+    let steps = steps.split("Before the refusal").next().unwrap();
+    for line in steps.replace("&&\n", "&&").lines().map(str::trim) {
         match line.strip_prefix("$ ") {
             Some(command) if command.starts_with("sudo") => {
                 operator.shell(node.unwrap(), command);

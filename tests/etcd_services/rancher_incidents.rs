@@ -20,7 +20,10 @@ fn preflight_guards_a_reboot(operator: &Operator) {
     };
     preflight(0, "n2 may be rebooted");
     // Real nodes have other units there, so systemd does not delete the directory.
-    operator.shell(1, "touch /etc/systemd/system/multi-user.target.wants/.other; systemctl disable k3s");
+    operator.shell(
+        1,
+        "touch /etc/systemd/system/multi-user.target.wants/.other; systemctl disable k3s",
+    );
     preflight(4, "k3s.service is disabled");
     operator.shell(1, "systemctl enable k3s");
     preflight(0, "would start");
@@ -42,9 +45,14 @@ fn preflight_guards_a_reboot(operator: &Operator) {
 }
 
 fn a_stopped_server_is_started(operator: &Operator) {
-    println!("{}", operator.shell(2, "systemctl stop k3s; journalctl -q -u k3s -n 20"));
+    operator.shell(2, "systemctl stop k3s");
     let report = operator.health();
-    assert_eq!(ids(&report)[0], "process-exited", "{:#}", report["findings"]);
+    assert_eq!(
+        ids(&report)[0],
+        "process-exited",
+        "{:#}",
+        report["findings"]
+    );
     assert_lacks(&report["findings"], "lease-lost");
     operator.replace("repair --ssh n1 --yes", 0, &[]);
     operator.wait_until_active();

@@ -24,7 +24,9 @@ fn server_directory(operator: &Operator) -> &str {
 /// Changes the settings and `server/token`.
 fn token_script(style: Style, from: &str, to: &str) -> String {
     let token = style.data_dir().replace("db/etcd", "token");
-    format!("grep -rl {from} /etc/rancher /etc/systemd/system | xargs -r sed -i s/{from}/{to}/; echo {to} >{token}; systemctl daemon-reload;")
+    format!(
+        "grep -rl {from} /etc/rancher /etc/systemd/system | xargs -r sed -i s/{from}/{to}/; echo {to} >{token}; systemctl daemon-reload;"
+    )
 }
 
 fn change_token(operator: &Operator, from: &str, to: &str) {
@@ -50,8 +52,14 @@ fn etcdctl(operator: &Operator, node: usize, words: &str) -> String {
 
 fn save_old_cluster(style: Style, backup: &Path) {
     let script = token_script(style, Style::TOKEN, OLD_TOKEN);
-    let operator = &Operator::of(ServiceLab::after(&format!("old-{style:?}").to_lowercase(), &[style], &script).unwrap());
-    etcdctl(operator, 0, "get --keys-only /registry/configmaps/kube-system/kube-root-ca.crt | grep ca");
+    let operator = &Operator::of(
+        ServiceLab::after(&format!("old-{style:?}").to_lowercase(), &[style], &script).unwrap(),
+    );
+    etcdctl(
+        operator,
+        0,
+        "get --keys-only /registry/configmaps/kube-system/kube-root-ca.crt | grep ca",
+    );
     etcdctl(operator, 0, "put /cluster old");
     let path = backup.display();
     operator.replace(&format!("snapshot {path} --ssh n1"), 0, &[]);

@@ -40,6 +40,15 @@ impl HttpListeners<'_> {
         if !member.answered() || error.is_none_or(|kind| kind == ProbeErrorKind::NoAnswer) {
             return;
         }
+        // The health pages of a member that has split off would hang, as its reads do.
+        if member.member_list.value().is_some_and(|it| it.len() == 1)
+            && member
+                .status
+                .value()
+                .is_some_and(|it| it.leader.0 != 0 && Some(it.leader) != member.id())
+        {
+            return;
+        }
         let listeners = self.listeners(member);
         let routes = listeners
             .iter()

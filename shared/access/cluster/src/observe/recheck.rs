@@ -73,7 +73,10 @@ fn answers_conflict(voter_probes: &[&EndpointProbes]) -> bool {
                 terms.insert(status.raft_term);
             }
         }
-        if let Some((_, members)) = result.member_list.value() {
+        // A member that lists only itself and serves no reads stays so, and each probe of it takes a timeout.
+        if let Some((_, members)) = result.member_list.value()
+            && (members.len() > 1 || result.linearizable_read.value().is_some())
+        {
             lists.insert(format_member_list(members));
         }
     }

@@ -42,7 +42,9 @@ impl RancherServer {
             }
         }
         // Otherwise the reset would first overwrite that file with the password of the server's present cluster.
-        if self.get("token-file").is_none() && self.value_from_files("token").is_none_or(str::is_empty) {
+        if self.get("token-file").is_none()
+            && self.value_from_files("token").is_none_or(str::is_empty)
+        {
             words.push(format!("--token-file={}", self.data_path("server/token")));
         }
         ResetCommand { words, omitted }

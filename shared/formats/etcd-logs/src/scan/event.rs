@@ -212,6 +212,9 @@ impl Scanner<'_> {
             }
             EventKind::Shutdown if self.run.summary.signal.is_none() => {
                 self.forget_unfinished_election();
+                if record.message.starts_with("Stopping ") {
+                    self.forget_exit_before_stop();
+                }
                 let signal = values.get("signal").map_or("unknown", String::as_str);
                 self.run.summary.signal = Some(sanitize(signal));
                 let uptime = self.time_since(self.run.ready_time);
@@ -248,6 +251,25 @@ impl Scanner<'_> {
             && now.duration_since(since).as_secs() < JITTER_SECONDS
         {
             active.remove(&no_quorum);
+        }
+    }
+
+    /// systemd logs a stop after it has sent the signal, so k3s can report its exit first. It logs no stop of a
+    /// process that has exited by itself.
+    fn forget_exit_before_stop(&mut self) {
+        const LEASE_LOST: &str = "lease-lost";
+        let failure = &mut self.run.summary.failure;
+        if failure
+            .take_if(|it| {
+                it.reporter != ExitReporter::Supervisor && it.ids.iter().all(|id| id == LEASE_LOST)
+            })
+            .is_some()
+        {
+            let signatures = self.catalogue.signatures();
+            self.run
+                .active
+                .by_signature
+                .retain(|index, _| signatures[*index].id != LEASE_LOST);
         }
     }
 

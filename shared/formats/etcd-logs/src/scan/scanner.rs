@@ -51,7 +51,8 @@ impl Catalogue {
                 continue;
             };
             // Also skip systemd's exit lines: a live check asks systemd for the exit status. That does not show a stop.
-            let is_systemd_exit = line.meta.producer == Producer::SystemdExit && !line.text.starts_with("Stopping ");
+            let is_systemd_exit =
+                line.meta.producer == Producer::SystemdExit && !line.text.starts_with("Stopping ");
             if line.meta.is_irrelevant() || is_systemd_exit || line.text.is_empty() {
                 continue;
             }

@@ -52,8 +52,7 @@ impl Scanner<'_> {
         let announces_exit = self.announces_exit(line, record);
         // Errors are expected during the shutdown that follows a signal.
         let is_orderly_shutdown = self.run.summary.signal.is_some()
-            && (!announces_exit
-                || self.is_server_stopping() && record.message.contains("leaderelection lost"))
+            && (!announces_exit || self.is_server_stopping() && !facts.has_problem_that_ends_etcd)
             && line.meta.producer != Producer::Starter;
         if !is_orderly_shutdown {
             if announces_exit || facts.has_problem_that_ends_etcd {
@@ -68,7 +67,7 @@ impl Scanner<'_> {
         facts.has_expected_alarm || !self.line_matches.is_empty()
     }
 
-    /// Older releases of k3s give up their lease when they are stopped, and then exit with an error.
+    /// When older releases of k3s are stopped, they exit with the error of whichever part notices it first.
     pub(super) fn is_server_stopping(&self) -> bool {
         self.run.summary.signal.is_some() && self.stats.platform == Some(Platform::Rancher)
     }

@@ -100,6 +100,12 @@ Jan 04 22:22:26 n3 systemd[1]: k3s.service: Main process exited, code=exited, st
 Jan 04 22:22:26 n3 systemd[1]: k3s.service: Failed with result 'exit-code'.
 ";
     assert_eq!(cause(&diagnose(exit)), "lease-lost");
+    let late = exit.replacen(
+        '\n',
+        "\nJan 04 22:22:26 n3 systemd[1]: Stopping k3s.service...\n",
+        1,
+    );
+    assert_eq!(diagnose(late).state, etcd_logs::MemberState::Stopped);
     for unit in [
         "k3s.service - Lightweight Kubernetes",
         "k3s.service",
