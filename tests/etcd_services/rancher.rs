@@ -110,20 +110,22 @@ fn http_endpoints_are_read(operator: &Operator) {
     let report = operator.health();
     let members = report["observation"]["members"].as_array().unwrap();
     assert_eq!(members.len(), 3);
+    let version = members[0]["status"]["value"]["version"].as_str().unwrap();
+    let patch = version.strip_prefix("3.5.").map(str::parse::<u32>);
+    let readyz = match patch {
+        Some(Ok(..11)) => "skipped",
+        _ => "answered",
+    };
     for member in members {
-        for probe in ["metrics", "http_health", "http_readyz"] {
-            assert_eq!(member[probe]["outcome"], "answered", "{}", member[probe]);
+        for (probe, outcome) in [("metrics", "answered"), ("http_health", "answered"), ("http_readyz", readyz)] {
+            assert_eq!(member[probe]["outcome"], outcome, "{}", member[probe]);
         }
         assert!(member["metrics"]["value"]["now"]["values"]["etcd_server_has_leader"] == 1.0);
     }
     assert_eq!(report["skipped_checks"], json!([]));
 
     // Before etcd 3.5.8, the client port also serves HTTP.
-    let version = members[0]["status"]["value"]["version"].as_str().unwrap();
-    if matches!(
-        version.strip_prefix("3.5.").map(str::parse::<u32>),
-        Some(Ok(..8))
-    ) {
+    if matches!(patch, Some(Ok(..8))) {
         return;
     }
     // One node cannot reach the loopback addresses of the others.

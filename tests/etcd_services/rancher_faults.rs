@@ -317,6 +317,11 @@ fn prepare_restore(operator: &Operator) -> String {
 }
 
 /// Runs the printed commands on their nodes, and then the printed `resume`.
+pub fn node_of_step(operator: &Operator, step: &str) -> Option<usize> {
+    let mut nodes = operator.lab.nodes().iter();
+    nodes.position(|it| step.contains(&format!("On {} ", it.address)))
+}
+
 pub fn run_restore_steps(operator: &Operator, text: &str) {
     let (lab, mut node) = (&operator.lab, None);
     // `repair` prints its plan first.
@@ -335,13 +340,7 @@ pub fn run_restore_steps(operator: &Operator, text: &str) {
                 operator.replace("rollback --yes", REFUSED, &["too-late"]);
                 run_printed(operator, resume);
             }
-            None => {
-                node = lab
-                    .nodes()
-                    .iter()
-                    .position(|it| line.contains(&format!("On {} ", it.address)))
-                    .or(node)
-            }
+            None => node = node_of_step(operator, line).or(node),
         }
     }
 }

@@ -8,7 +8,7 @@ use lab::Style::{K3s, Rke2};
 use lab::{ServiceLab, Style, assert_contains, assert_lacks, health_binary};
 
 use crate::operator::{Operator, REPLACE};
-use crate::rancher_faults::run_restore_steps;
+use crate::rancher_faults::{node_of_step, run_restore_steps};
 
 const REFUSED: i32 = 3;
 const OLD_TOKEN: &str = "token-of-the-old-cluster";
@@ -86,7 +86,8 @@ fn crash_the_reset(operator: &Operator, steps: &str) {
         .find(|it| it.contains("--cluster-reset"))
         .unwrap();
     let token = format!("{}/token", server_directory(operator));
-    let output = operator.shell(0, &format!("echo wrong >{token}; ! ({command}) 2>&1"));
+    let node = node_of_step(operator, steps).unwrap();
+    let output = operator.shell(node, &format!("echo wrong >{token}; ! ({command}) 2>&1"));
     assert_contains(&output, "different token");
 }
 
@@ -143,10 +144,12 @@ fn restore_onto_new_servers(style: Style) {
     operator.wait_until_active();
     assert_contains(&etcdctl(operator, 0, "get /cluster"), "new");
 
-    // The reset must not open this database.
-    operator.lab.corrupt(0).unwrap();
     change_token(operator, Style::TOKEN, OLD_TOKEN);
-    crash_the_reset(operator, &prepare());
+    let steps = prepare();
+    // The reset must not open this database.
+    let damage = format!("yes | head -c 1M >{}/member/snap/db", style.data_dir());
+    operator.shell(node_of_step(operator, &steps).unwrap(), &damage);
+    crash_the_reset(operator, &steps);
     operator.replace("resume --yes", REFUSED, &["server/token is not the one"]);
     change_token(operator, OLD_TOKEN, OLD_TOKEN);
     let steps = operator.expect(REPLACE, "resume --yes", REFUSED, &["must now restore it"]);

@@ -271,8 +271,10 @@ impl Repair {
                     self.allow_joins_after(&work, &report);
                 }
                 self.reports.push(*report);
-                // A loss that shows only after a change was not part of the question.
-                if let Some(name) = self.answers.keep.take() {
+                // A loss that shows only after a change was not part of the question. A stop changes no data.
+                if !matches!(operation, Operation::Stop { .. })
+                    && let Some(name) = self.answers.keep.take()
+                {
                     let warning = format!(
                         "`--keep {name}` was not used, because this step gave no choice of data"
                     );
