@@ -117,7 +117,11 @@ fn http_endpoints_are_read(operator: &Operator) {
         _ => "answered",
     };
     for member in members {
-        for (probe, outcome) in [("metrics", "answered"), ("http_health", "answered"), ("http_readyz", readyz)] {
+        for (probe, outcome) in [
+            ("metrics", "answered"),
+            ("http_health", "answered"),
+            ("http_readyz", readyz),
+        ] {
             assert_eq!(member[probe]["outcome"], outcome, "{}", member[probe]);
         }
         assert!(member["metrics"]["value"]["now"]["values"]["etcd_server_has_leader"] == 1.0);

@@ -135,6 +135,10 @@ impl Dialer {
         }
     }
 
+    pub(crate) fn factory(&self) -> Arc<dyn StreamFactory> {
+        Arc::clone(&self.factory)
+    }
+
     pub fn tls(&self) -> &Arc<ClientConfig> {
         &self.tls
     }

@@ -5,6 +5,7 @@
 //! The gRPC calls are those of `etcd-client`. This crate dials each member separately, also through a tunnel,
 //! and classifies the errors.
 
+mod abandon;
 mod certificate;
 mod client;
 pub mod config;

@@ -5,12 +5,11 @@
 use std::sync::{Arc, Mutex};
 
 use model::TlsObservation;
-use rustls::client::ResolvesClientCert;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::sign::{CertifiedKey, Signer, SigningKey};
 use rustls::{ClientConfig, DigitallySignedStruct, SignatureScheme};
 
+use super::abandon::{ABANDONED, without_certificate};
 use super::certificate::certificate_facts;
 use super::dial::{Dialer, Stream};
 use super::{Endpoint, EtcdError};
@@ -151,49 +150,5 @@ impl ServerCertVerifier for RecordingVerifier {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.verifier.supported_verify_schemes()
-    }
-}
-
-/// Returns a dialer that abandons the handshake if the server asks for a certificate. A peer port checks the
-/// issuer, the name and the address in it, and would log our failure as it logs a real peer's.
-fn without_certificate(dialer: &Dialer) -> Dialer {
-    let mut config = ClientConfig::clone(dialer.tls());
-    config.client_auth_cert_resolver = Arc::new(Abandon);
-    dialer.with_tls(Arc::new(config))
-}
-
-const ABANDONED: &str = "the port asks for a peer's certificate";
-
-/// A key that fails to sign, which makes rustls close the connection without an alert.
-#[derive(Debug)]
-struct Abandon;
-
-impl ResolvesClientCert for Abandon {
-    fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        Some(Arc::new(CertifiedKey::new(Vec::new(), Arc::new(Self))))
-    }
-
-    fn has_certs(&self) -> bool {
-        true
-    }
-}
-
-impl SigningKey for Abandon {
-    fn choose_scheme(&self, _: &[SignatureScheme]) -> Option<Box<dyn Signer>> {
-        Some(Box::new(Self))
-    }
-
-    fn algorithm(&self) -> rustls::SignatureAlgorithm {
-        rustls::SignatureAlgorithm::ECDSA
-    }
-}
-
-impl Signer for Abandon {
-    fn sign(&self, _: &[u8]) -> Result<Vec<u8>, rustls::Error> {
-        Err(rustls::Error::General(ABANDONED.to_owned()))
-    }
-
-    fn scheme(&self) -> SignatureScheme {
-        SignatureScheme::ECDSA_NISTP256_SHA256
     }
 }
