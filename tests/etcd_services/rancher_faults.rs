@@ -212,6 +212,10 @@ fn cure_full_database(name: &str, style: Style) {
     let operator = &Operator::new(name, [style; 3]);
     fill(operator);
     eventually("the restarts", || {
+        // Only the holder of a lease exits, and a real server may hold none.
+        if style.real_binary().is_some() {
+            return Ok(String::new());
+        }
         // The workload keeps writing, although each start disarms an alarm.
         let _ = operator.lab.fill(30..31);
         // That write waits while the servers are down, so one look after it would miss every restart.
@@ -316,12 +320,12 @@ fn prepare_restore(operator: &Operator) -> String {
     text
 }
 
-/// Runs the printed commands on their nodes, and then the printed `resume`.
 pub fn node_of_step(operator: &Operator, step: &str) -> Option<usize> {
     let mut nodes = operator.lab.nodes().iter();
     nodes.position(|it| step.contains(&format!("On {} ", it.address)))
 }
 
+/// Runs the printed commands on their nodes, and then the printed `resume`.
 pub fn run_restore_steps(operator: &Operator, text: &str) {
     let (lab, mut node) = (&operator.lab, None);
     // `repair` prints its plan first.
