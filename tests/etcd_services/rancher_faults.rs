@@ -212,12 +212,14 @@ fn cure_full_database(name: &str, style: Style) {
     let operator = &Operator::new(name, [style; 3]);
     fill(operator);
     eventually("the restarts", || {
-        // Only the holder of a lease exits, and a real server may hold none.
-        if style.real_binary().is_some() {
-            return Ok(String::new());
-        }
         // The workload keeps writing, although each start disarms an alarm.
         let _ = operator.lab.fill(30..31);
+        // A real server exits only if it holds a lease.
+        if style.real_binary().is_some() {
+            let script = format!("! systemctl show -p NRestarts {} | grep =0", style.unit());
+            let restarted = (0..3).find_map(|it| operator.lab.shell(it, &script).ok());
+            return restarted.ok_or("no server has restarted".to_owned());
+        }
         // That write waits while the servers are down, so one look after it would miss every restart.
         let wait =
             format!(r#"timeout 20 sh -c "while pgrep -f {ETCD_PROCESS}; do sleep 0.2; done""#);

@@ -2,7 +2,7 @@
 """A STAND-IN for `k3s server` and `rke2 server`, selected by the name it is run under.
 
 It runs a real etcd and decides from the files on disk whether to restart, join or create a
-cluster. It keeps its CAs in etcd under a key that is derived from its token, but does not encrypt them.
+cluster. It keeps its CAs in etcd under a key that is derived from its token, and encodes them instead of encrypting them.
 It has no Kubernetes or container runtime. Where k3s 1.22 was stricter than today's source, it follows 1.22.
 The comments cite k3s at cd1fadb and RKE2 at 6ce1a80. Its probes run three times as often.
 If /run/ready-delay exists, it reports readiness that many seconds after etcd has started.
@@ -133,7 +133,7 @@ def stored_files():
     if stored := {it["key"]: it["value"] for it in answer.get("kvs", [])}:
         if key not in stored:
             fatal("bootstrap data already found and encrypted with different token")
-        return json.loads(base64.b64decode(stored[key]))
+        return json.loads(base64.b64decode(base64.b64decode(stored[key])))
     files = {name: [(SERVER / name).read_text(), (SERVER / name).stat().st_mtime] for name in SHARED_FILES}
 
     def field(number, data):
@@ -141,7 +141,7 @@ def stored_files():
     root_ca = field(2, field(2, field(1, b"ca.crt") + field(2, files["tls/server-ca.crt"][0].encode())))
     for name, value in [("namespaces/kube-system", b""), ("configmaps/kube-system/kube-root-ca.crt", root_ca)]:
         gateway("kv/put", key=encode(f"/registry/{name}"), value=encode(b"k8s\0" + value))
-    gateway("kv/put", key=key, value=encode(json.dumps(files)))
+    gateway("kv/put", key=key, value=encode(encode(json.dumps(files))))
     return files
 
 

@@ -3,9 +3,12 @@
 //! Checks that an RKE2 or k3s server agrees with the peer that it would join through, on settings such as
 //! `cluster-cidr`. The server itself checks only when it joins, by which time its member has been removed.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use machine::Machine;
 use machine::systemd::{Mismatch, RancherServer, Unit};
+use model::Version;
 use planner::RefusalId;
 
 use super::state::ServiceManager;
@@ -20,7 +23,7 @@ impl ServiceManager {
         let program = server.distribution.name();
         for host in self.join_peers(server).await {
             let peer = tokio::time::timeout(READ_TIMEOUT, self.peer_settings(server, &host)).await;
-            let Ok(Some(peer)) = peer else {
+            let Ok(Some((peer, machine, unit))) = peer else {
                 view.notes.push(format!(
                     "The settings of this server were not compared with those of {host}, which \
                      could not be read. {program} cannot join if settings such as `cluster-cidr` \
@@ -28,6 +31,13 @@ impl ServiceManager {
                 ));
                 continue;
             };
+            if view.etcd_version.is_none() {
+                let read = self.version_of_same_release(server, (&peer, machine.as_ref(), &unit));
+                view.etcd_version = tokio::time::timeout(READ_TIMEOUT, read)
+                    .await
+                    .ok()
+                    .flatten();
+            }
             let describe = |Mismatch { setting, own, peer }| {
                 format!("{setting} is {own}, but {peer} on {host}")
             };
@@ -50,12 +60,41 @@ impl ServiceManager {
         }
     }
 
-    async fn peer_settings(&self, server: &RancherServer, host: &str) -> Option<RancherServer> {
+    /// A server that fails on a copy of its database never logs etcd's version, but each release has only one.
+    async fn version_of_same_release(
+        &self,
+        server: &RancherServer,
+        (peer, machine, unit): (&RancherServer, &dyn Machine, &str),
+    ) -> Option<Version> {
+        if server.release(self.control.machine()).await? != peer.release(machine).await? {
+            return None;
+        }
+        let starts = [
+            "journalctl",
+            "-q",
+            "-o",
+            "cat",
+            "-n",
+            "1",
+            "-u",
+            unit,
+            "-g",
+            "starting an etcd server",
+        ];
+        let output = machine.run(&starts).await.ok()?;
+        crate::data::version_from_log(&[String::from_utf8_lossy(&output.stdout).into_owned()])
+    }
+
+    async fn peer_settings(
+        &self,
+        server: &RancherServer,
+        host: &str,
+    ) -> Option<(RancherServer, Arc<dyn Machine>, String)> {
         let nodes = self.nodes.all();
         let node = nodes.into_iter().find(|node| node.has_name(host))?;
         let (machine, name) = (node.machine.ok()?, node.installation?.unit?);
         let unit = Unit::list(machine.as_ref(), &[&name]).await.ok()?.pop()?;
         let peer = RancherServer::load(machine.as_ref(), server.distribution, Some(&unit)).await;
-        peer.ok()
+        Some((peer.ok()?, machine, name))
     }
 }
