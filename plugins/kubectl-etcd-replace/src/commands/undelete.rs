@@ -10,7 +10,7 @@ use cli::output::Printer;
 use engine::command;
 use engine::interrupt::cancel_on_interrupt;
 use jiff::Timestamp;
-use operations::undelete::{LabelSelector, Namespaces, Request, Undeletion};
+use operations::undelete::{LabelSelector, Namespaces, OlderValues, Request, Undeletion};
 
 use crate::args::{ModeArgs, RunArgs};
 
@@ -18,6 +18,9 @@ const EXAMPLES: &str = "\
 Examples:
   # Return a namespace that was deleted in the last five minutes
   kubectl etcd-replace undelete namespace/shop
+
+  # Return it hours later, from the members' files
+  kubectl etcd-replace undelete namespace/shop --ssh ubuntu@cp1
 
   # See what was deleted lately, with a command for each deletion
   kubectl etcd-replace undelete --all -A --dry-run
@@ -32,7 +35,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 #[command(group = ArgGroup::new("many").args(["all", "selector", "since"]).multiple(true))]
 #[command(mut_arg("namespace", |arg| arg.help("The namespace of the objects [default: that of the context]")))]
-#[command(mut_arg("snapshot_dir", |arg| arg.help("Save what is found in the history in this directory")))]
+#[command(mut_arg("snapshot_dir", |arg| arg.help("Save what is found in this directory")))]
 #[command(mut_arg("snapshot_on_node", |arg| arg.hide(true)))]
 #[command(mut_arg("statefulset", |arg| arg.hide(true)))]
 #[command(mut_arg("wait", |arg| arg.hide(true)))]
@@ -55,9 +58,12 @@ pub struct UndeleteArgs {
     /// A snapshot, archive or data directory, or MEMBER:/PATH on a node [default: etcd's history]
     #[arg(long, value_name = "PATH", value_hint = ValueHint::AnyPath)]
     from: Option<PathBuf>,
-    /// The EncryptionConfiguration for --from, as a file or a pipe [default: that of the nodes, with --ssh]
-    #[arg(long, value_name = "FILE", value_parser = file_or_pipe, requires = "from")]
+    /// The EncryptionConfiguration for etcd's files, as a file or a pipe [default: that of the nodes, with --ssh]
+    #[arg(long, value_name = "FILE", value_parser = file_or_pipe)]
     encryption_config: Option<PathBuf>,
+    /// Also create the objects whose value in etcd's files is not proved to be their last one
+    #[arg(long)]
+    include_older: bool,
     #[command(flatten)]
     mode: ModeArgs,
     #[command(flatten)]
@@ -113,6 +119,11 @@ pub async fn run(args: &UndeleteArgs, printer: Printer) -> Result<u8, ShownError
         encryption_config: args.encryption_config.clone(),
         selector: args.selector.clone(),
         since: args.since,
+        older: if args.include_older {
+            OlderValues::Included
+        } else {
+            OlderValues::LeftOut
+        },
         ..Request::default()
     };
     let mut undeletion = cancel_on_interrupt(Undeletion::open(

@@ -14,6 +14,17 @@ pub struct BackupReport {
     pub path: Option<String>,
     pub searched_nodes: usize,
     pub newest: Option<NewestBackup>,
+    /// `None` without node access, and for a cluster that has no Kubernetes Leases.
+    pub log: Option<LogReach>,
+}
+
+/// How far back `undelete` could search the members' logs.
+#[derive(Clone, Debug, Serialize)]
+pub struct LogReach {
+    pub member: String,
+    pub since: Timestamp,
+    /// Whether it has every write since the newest backup. `None` without a usable one, or if that is unknown.
+    pub reaches_backup: Option<bool>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -23,6 +34,7 @@ pub struct NewestBackup {
     pub modified: Timestamp,
     /// From the objects in it. Unlike `modified`, a copy does not change this.
     pub last_written: Option<Timestamp>,
+    pub revision: Option<i64>,
     #[serde(flatten)]
     pub condition: Condition,
     pub storage: Storage,

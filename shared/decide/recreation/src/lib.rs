@@ -13,6 +13,7 @@ mod labels;
 mod omission;
 mod order;
 mod ownership;
+pub mod remains;
 #[cfg(test)]
 mod tests;
 mod volume;

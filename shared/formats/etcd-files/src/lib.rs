@@ -10,6 +10,7 @@
 mod check;
 pub mod contents;
 mod database;
+pub mod deleted;
 mod error;
 mod fault;
 mod file;

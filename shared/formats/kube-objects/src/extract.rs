@@ -7,7 +7,7 @@ use std::error::Error;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use etcd_files::contents::{Contents, Location};
+use etcd_files::contents::{Condition, Contents, Location};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{DEFAULT_PREFIX, ObjectKey, Selection};
@@ -18,6 +18,8 @@ pub struct Extract {
     pub objects: Vec<StoredValue>,
     /// Why objects may be missing or outdated.
     pub limits: Vec<String>,
+    /// Whether these are a member's files, whose log can also have deleted objects.
+    pub has_log: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -67,15 +69,7 @@ impl Extract {
                 && selection.matches(&key)
             {
                 wanted.insert(name.to_vec());
-                for container in key.containers() {
-                    let path = [
-                        &prefix,
-                        container.resource.group(),
-                        container.resource.plural(),
-                        &container.name,
-                    ];
-                    wanted.insert(path.join("/").replace("//", "/").into_bytes());
-                }
+                wanted.extend(key.containers().map(|it| it.container_in_etcd(&prefix)));
             }
         }
         let mut extract = Self {
@@ -85,6 +79,7 @@ impl Extract {
                 .into_iter()
                 .map(str::to_owned)
                 .collect(),
+            has_log: contents.facts.log != Condition::Absent,
             ..Self::default()
         };
         if has_openshift {
@@ -120,11 +115,11 @@ impl Extract {
     }
 }
 
-fn to_base64<S: Serializer>(value: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+pub(crate) fn to_base64<S: Serializer>(value: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(&STANDARD.encode(value))
 }
 
-fn from_base64<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
+pub(crate) fn from_base64<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
     STANDARD
         .decode(String::deserialize(deserializer)?)
         .map_err(serde::de::Error::custom)

@@ -133,6 +133,17 @@ impl ObjectKey {
         })
     }
 
+    /// The key in etcd of a namespace or a definition.
+    pub(crate) fn container_in_etcd(&self, prefix: &str) -> Vec<u8> {
+        let path = [
+            prefix,
+            self.resource.group(),
+            self.resource.plural(),
+            &self.name,
+        ];
+        path.join("/").replace("//", "/").into_bytes()
+    }
+
     /// The `--etcd-prefix`, if this is the key of the one namespace that every cluster has.
     pub fn prefix_in(key: &[u8]) -> Option<&str> {
         str::from_utf8(key.strip_suffix(b"/namespaces/kube-system")?).ok()

@@ -11,6 +11,7 @@ mod node;
 pub mod object;
 pub mod pem;
 mod profile;
+pub mod remains;
 mod sealed;
 mod selection;
 mod token;

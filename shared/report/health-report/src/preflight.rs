@@ -117,7 +117,11 @@ pub fn render_preflight(forecast: &Forecast, next: Option<&str>, options: Report
             same[0].1.to_remedy(),
         );
     }
-    for line in forecast.backup.iter().flat_map(backup_lines) {
+    for line in forecast
+        .backup
+        .iter()
+        .flat_map(|it| backup_lines(it).into_iter().chain(log_line(it)))
+    {
         out += &format!("\n{}", width.wrap(&line, 3).join("\n   "));
     }
     out.extend(forecast.backup.is_some().then_some('\n'));
@@ -136,6 +140,27 @@ pub fn render_preflight(forecast: &Forecast, next: Option<&str>, options: Report
     out
 }
 
+fn log_line(report: &BackupReport) -> Option<String> {
+    let log = report.log.as_ref()?;
+    let effect = match log.reaches_backup {
+        Some(true) => {
+            "It reaches the newest backup, so the two have the last value of each object."
+        }
+        Some(false) => {
+            "It does not reach the newest backup, so a value that was written between the two may be lost. Take backups more often."
+        }
+        None if report.newest.is_some() => {
+            "It is unknown whether it reaches a backup of this cluster."
+        }
+        None => "Without a backup, an object that was last written before then may be lost.",
+    };
+    Some(format!(
+        "For `undelete`, the log of {} reaches back {}. {effect}",
+        log.member,
+        human_age(log.since)
+    ))
+}
+
 fn backup_lines(report: &BackupReport) -> Vec<String> {
     let Some(backup) = &report.newest else {
         let nodes = pluralize(report.searched_nodes as u64, "node");
@@ -144,7 +169,7 @@ fn backup_lines(report: &BackupReport) -> Vec<String> {
                 "No backup was found in {path:?} on this machine or {nodes}. Check the path, and the job that takes the backups."
             ),
             None => format!(
-                "No backup was found in the usual places on this machine or {nodes}. To name yours, add `--backups PATH`."
+                "No backup was found in the usual places on this machine or {nodes}. To name yours, add `--backups PATH`. To take one every hour, copy the line under \"Take backups\" in docs/guides/restore.md."
             ),
         }];
     };

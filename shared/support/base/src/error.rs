@@ -128,6 +128,13 @@ impl ShownError {
         &self.message
     }
 
+    /// The message with its causes, for use inside a sentence.
+    pub fn one_line(&self) -> String {
+        [std::slice::from_ref(&self.message), &self.causes]
+            .concat()
+            .join(": ")
+    }
+
     /// The causes, outermost first.
     pub fn causes(&self) -> &[String] {
         &self.causes

@@ -6,16 +6,18 @@ use std::path::Path;
 
 use archive::TemporarySnapshot;
 use base::error::ShownError;
-use diagnosis::backup::{BackupReport, Condition, NewestBackup, Storage};
+use diagnosis::backup::{BackupReport, Condition, LogReach, NewestBackup, Storage};
 use etcd_files::{CheckOptions, DatabaseState, DatabaseSummary, Member, read_database_state};
 use jiff::Timestamp;
 use kube_objects::Profile;
+use kube_objects::remains::Search;
 use model::{DataHome, Observation};
 
 use super::candidate::{Candidate, examine};
 use super::search::{self, Backup};
 use crate::access::Settings;
 use crate::control_plane::ApiServers;
+use crate::data::MemberRemains;
 
 /// How many of the newest files are looked at to find a backup.
 const MAX_FILES: usize = 200;
@@ -39,6 +41,7 @@ pub async fn check_newest(
         path: path.map(str::to_owned),
         searched_nodes: nodes.count(),
         newest: None,
+        log: None,
     };
     // A member's own files are always the newest, and would hide a backup job that has stopped.
     let is_live = |file: &Backup| {
@@ -70,7 +73,29 @@ pub async fn check_newest(
         report.newest = Some(check(settings, observation, file, opened).await);
         break;
     }
+    report.log = log_reach(settings, observation, report.newest.as_ref()).await;
     report
+}
+
+async fn log_reach(
+    settings: &Settings,
+    observation: &Observation,
+    backup: Option<&NewestBackup>,
+) -> Option<LogReach> {
+    let _progress = settings
+        .progress
+        .map(|it| it.progress("dating the logs", None));
+    let members = MemberRemains::read(settings, observation, &Search::Reach).await;
+    let (files, remains) = members.searched.first()?;
+    let (log, usable) = (
+        remains.log?,
+        backup.filter(|it| it.has_these_members == Some(true)),
+    );
+    Some(LogReach {
+        member: files.name.clone(),
+        since: Timestamp::from_second(log.time?).ok()?,
+        reaches_backup: usable.and_then(|it| Some(it.revision? >= log.revision?)),
+    })
 }
 
 fn is_of(observation: &Observation, stored: &[Member]) -> bool {
@@ -97,6 +122,7 @@ async fn check(
         bytes: file.bytes,
         modified: file.modified,
         last_written: None,
+        revision: None,
         condition: Condition::Sound,
         storage: storage(observation, file).await.unwrap_or(Storage::Unknown),
         has_these_members: None,
@@ -109,6 +135,7 @@ async fn check(
             if !summary.has_checksum && !file.is_kubeadm_copy() {
                 newest.condition = Condition::WithoutChecksum;
             }
+            newest.revision = summary.revision;
             newest.has_these_members = summary
                 .identity
                 .filter(|it| !it.members.is_empty())

@@ -4,10 +4,12 @@
 
 mod input;
 mod members;
+mod remains;
 mod running;
 mod stored;
 
 pub use input::LocalInput;
 pub use members::{LearnerData, Origin, compare_learner};
+pub use remains::MemberRemains;
 pub use running::{RunningCluster, ServedData, split_node_path};
 pub use stored::StoredData;

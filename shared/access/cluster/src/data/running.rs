@@ -8,12 +8,14 @@ use diff_report::{Difference, Side};
 use etcd_api::{Dialer, EtcdClient};
 use etcd_files::contents::{KeyMeasure, Keys, Location};
 use etcd_files::{CheckOptions, HashOptions, HashOutcome};
+use kube_objects::remains::Search;
 use model::{HashKv, Observation};
 use top::{PageLimits, Pager};
 
-use super::StoredData;
+use super::remains::member_files;
+use super::{MemberRemains, StoredData};
 use crate::access::api::etcdctl::PodEtcdctl;
-use crate::access::{Settings, data_location, open};
+use crate::access::{Settings, open};
 use crate::control_plane::ApiServers;
 use crate::observe::{ObserveOptions, observe};
 use crate::top::{MemberReader, choose_member, is_compacted};
@@ -53,6 +55,10 @@ impl RunningCluster {
 
     pub async fn api_servers(&self) -> ApiServers {
         ApiServers::read(&self.settings, &self.observation).await
+    }
+
+    pub async fn remains(&self, search: &Search) -> MemberRemains {
+        MemberRemains::read(&self.settings, &self.observation, search).await
     }
 
     /// The files at `path` on the node of `member`.
@@ -97,17 +103,8 @@ impl RunningCluster {
             .find(|member| member.label() == report.source_name);
         let name = format!("the running cluster ({})", report.source_name);
         let files = async {
-            let process = member
-                .filter(|member| member.displaced_database().is_none())?
-                .observed
-                .process
-                .as_ref()?;
-            let (machine, installation) = (
-                self.settings.nodes.machine(&process.seen_on)?,
-                self.settings.nodes.installation(&process.seen_on),
-            );
-            let location = data_location(&machine, installation.as_ref(), process).await?;
-            let files = StoredData::new(&name, Some(machine), location);
+            let member = member.filter(|member| member.displaced_database().is_none())?;
+            let files = member_files(&self.settings, member.observed, &name).await?;
             // No revision means that there is no database in that directory.
             let difference = data
                 .difference(&files)

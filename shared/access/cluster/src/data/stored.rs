@@ -11,6 +11,7 @@ use diff_report::{Difference, Side};
 use etcd_files::contents::{
     Contents, Depth, KeyGroups, KeyMeasure, Keys, Location, LogGap, Outline, Overlap, Query,
 };
+use kube_objects::remains::{Remains, Search};
 use kube_objects::{Extract, Selection};
 use machine::Machine;
 use recovery::containment::{Circumstances, Containment, Judgement, judge};
@@ -128,6 +129,32 @@ impl StoredData {
         };
         read.map_err(|cause| {
             ShownError::failed(format!("cannot read the objects in {}", self.name)).caused_by(cause)
+        })
+    }
+
+    /// This fetches values too.
+    pub async fn remains(&self, search: &Search) -> Result<Remains, ShownError> {
+        let request = (self.location.clone(), search.clone());
+        let read = match &self.machine {
+            Some(machine) if machine.remote().is_some() => {
+                let line = format!("{}\n", serde_json::json!(request));
+                let answer = tokio::time::timeout(
+                    TIMEOUT,
+                    machine.inspect_with_input(&["remains"], line.as_bytes()),
+                )
+                .await;
+                answer.unwrap_or_else(|error| Err(error.to_string()))
+            }
+            _ => {
+                let read =
+                    tokio::task::spawn_blocking(move || Remains::read(&request.0, &request.1))
+                        .await;
+                read.unwrap_or_else(|error| Err(error.into()))
+                    .map_err(|error| error.to_string())
+            }
+        };
+        read.map_err(|cause| {
+            ShownError::failed(format!("cannot search the files of {}", self.name)).caused_by(cause)
         })
     }
 

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
 use cluster::control_plane::parse_encryption_config;
-use cluster::data::{LocalInput, RunningCluster, split_node_path};
+use cluster::data::{LocalInput, RunningCluster, StoredData, split_node_path};
 use engine::Environment;
 use jiff::Timestamp;
 use kube_objects::{EncryptionConfig, Extract, Pattern, ResourceName, Sealing, Selection};
@@ -25,14 +25,25 @@ const MAX_CONFIG_BYTES: u64 = 1 << 20;
 /// Reaches the nodes only if they are needed.
 pub(super) struct Files<'a> {
     environment: &'a Environment,
+    encryption_config: Option<PathBuf>,
     cluster: OnceCell<RunningCluster>,
+    keys: OnceCell<Vec<EncryptionConfig>>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum BackupKind {
+    Snapshot,
+    /// A data directory, with its log.
+    MemberFiles,
 }
 
 impl<'a> Files<'a> {
-    pub fn new(environment: &'a Environment) -> Self {
+    pub fn new(environment: &'a Environment, encryption_config: Option<PathBuf>) -> Self {
         Self {
             environment,
+            encryption_config,
             cluster: OnceCell::new(),
+            keys: OnceCell::new(),
         }
     }
 
@@ -41,7 +52,7 @@ impl<'a> Files<'a> {
         !settings.ssh.is_empty() || settings.via == Some(model::Via::Local)
     }
 
-    async fn cluster(&self) -> Result<Option<&RunningCluster>, ShownError> {
+    pub async fn cluster(&self) -> Result<Option<&RunningCluster>, ShownError> {
         if !self.reaches_nodes() {
             return Ok(None);
         }
@@ -55,28 +66,39 @@ impl<'a> Files<'a> {
             .map(Some)
     }
 
+    /// Returns `None` for any other kind of file.
+    pub async fn read_saved(
+        &self,
+        api: &ObjectApi,
+        from: &Path,
+        selection: &Selection,
+    ) -> Result<Option<Source>, ShownError> {
+        let Some(saved) = Saved::read(from)? else {
+            return Ok(None);
+        };
+        let server = saved.server.clone().filter(|it| *it != api.target.server);
+        let keys = self.keys_for(saved.values()).await?;
+        let mut source = saved.into_source(selection, keys);
+        source.notes.extend(server.map(|it| {
+            format!(
+                "This file was saved from another API server, {}.",
+                base::terminal::printable(&it)
+            )
+        }));
+        Ok(Some(source))
+    }
+
     /// Reads the selected objects, and those that they may have owned.
-    pub async fn read(
+    pub async fn read_backup(
         &self,
         (api, kinds): (&ObjectApi, &Kinds),
         from: &Path,
-        encryption_config: Option<&Path>,
         selection: &Selection,
-    ) -> Result<Source, ShownError> {
-        if let Some(saved) = Saved::read(from)? {
-            let server = saved.server.clone().filter(|it| *it != api.target.server);
-            let mut source = saved.into_source(selection);
-            source.notes.extend(server.map(|it| {
-                format!(
-                    "This file was saved from another API server, {}.",
-                    base::terminal::printable(&it)
-                )
-            }));
-            return Ok(source);
-        }
+    ) -> Result<(Source, BackupKind), ShownError> {
         let Extract {
             mut objects,
             limits,
+            has_log,
         } = self.extract(from, selection).await?;
         let mut source = Source {
             origin: Origin::Backup,
@@ -129,19 +151,32 @@ impl<'a> Files<'a> {
                 )),
             }
         }
-        let has_sealed = objects.iter().any(|it| Sealing::of(&it.value).is_some());
-        let keys = if has_sealed {
-            self.keys(encryption_config).await?
-        } else {
-            Vec::new()
-        };
+        let keys = self
+            .keys_for(objects.iter().map(|it| &it.value[..]))
+            .await?;
         for stored in objects {
-            source.add(stored, &keys);
+            source.add(stored, keys);
         }
-        Ok(source)
+        Ok((
+            source,
+            if has_log {
+                BackupKind::MemberFiles
+            } else {
+                BackupKind::Snapshot
+            },
+        ))
     }
 
     pub async fn extract(&self, from: &Path, selection: &Selection) -> Result<Extract, ShownError> {
+        self.with_data(from, async |data| data.extract(selection).await)
+            .await
+    }
+
+    pub async fn with_data<T>(
+        &self,
+        from: &Path,
+        read: impl AsyncFnOnce(&StoredData) -> Result<T, ShownError>,
+    ) -> Result<T, ShownError> {
         let progress = || {
             self.environment
                 .printer
@@ -155,16 +190,25 @@ impl<'a> Files<'a> {
                 .with_hint("Reach its node with `--ssh USER@ADDRESS`.")
             })?;
             let _progress = progress();
-            return cluster
-                .on_node(member, path)
-                .await?
-                .extract(selection)
-                .await;
+            return read(&cluster.on_node(member, path).await?).await;
         }
         let _progress = progress();
         let input = LocalInput::open(from)?;
-        let extract = input.data().extract(selection).await;
-        extract.map_err(|error| input.named_in(error))
+        read(&input.data())
+            .await
+            .map_err(|error| input.named_in(error))
+    }
+
+    /// They are read only if a value is encrypted, and only once, because the user may have named a pipe.
+    pub async fn keys_for(
+        &self,
+        mut values: impl Iterator<Item = &[u8]>,
+    ) -> Result<&[EncryptionConfig], ShownError> {
+        if values.all(|it| Sealing::of(it).is_none()) {
+            return Ok(&[]);
+        }
+        let read = || self.keys(self.encryption_config.as_deref());
+        Ok(self.keys.get_or_try_init(read).await?)
     }
 
     /// The `given` configuration, or else those of the API servers on the nodes.

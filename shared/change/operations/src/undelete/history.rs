@@ -107,6 +107,10 @@ pub(super) async fn find(
     let mut source = Source::default();
     take_contents(&history, kinds, selection, &mut results, &mut source.notes).await;
 
+    source.is_cut = results.deleted.iter().any(|(key, it)| {
+        Pattern::contents_of(key).is_some() && selection.matches(key) && it.after < history.oldest
+    });
+
     let second = related_searches(&history, kinds, selection, &first, &results.deleted);
     let revisions = results.deleted.values().map(|it| it.by).collect();
     let (mut related, clock) =

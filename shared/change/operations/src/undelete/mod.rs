@@ -13,9 +13,11 @@ mod ownership;
 mod plan;
 mod presence;
 mod refusals;
+mod remains;
 mod report;
 mod request;
 mod saved;
+mod search;
 mod source;
 mod volumes;
 
@@ -23,4 +25,4 @@ pub(crate) use advice::return_commands;
 pub use completion::{namespace_candidates, object_candidates};
 pub use operation::Undeletion;
 pub use recreation::LabelSelector;
-pub use request::{Namespaces, Request};
+pub use request::{Namespaces, OlderValues, Request};

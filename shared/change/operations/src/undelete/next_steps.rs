@@ -16,7 +16,7 @@ use recreation::{Group, VolumeState};
 
 use super::report::some_of;
 use super::saved::Saved;
-use super::source::{Origin, Source};
+use super::source::Source;
 use super::volumes::{Endangered, Holders, OldVolume, Policy};
 use super::{Namespaces, Request, Undeletion};
 
@@ -61,7 +61,7 @@ impl Undeletion {
 
     /// The request that repeats this one. A saved file can also have older deletions.
     pub(super) fn again(&self) -> Request {
-        let is_shared = self.origin == Origin::History && self.request.all;
+        let is_shared = self.origin.expires() && self.named_source.is_none() && self.request.all;
         Request {
             since: self.request.since.or(self.since.filter(|_| is_shared)),
             ..self.request.clone()
@@ -391,6 +391,7 @@ impl Undeletion {
                 Obstacle::Unrecorded => Advice::new(format!("No Secret in {namespace} records the Helm release {name}. If Helm kept it there, also undelete `secrets -l owner=helm,name={name}`."), []),
             });
         }
+        advice.extend(self.unproved_advice());
         advice.extend(self.early_advice());
         advice
     }

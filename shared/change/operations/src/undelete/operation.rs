@@ -34,8 +34,10 @@ pub struct Undeletion {
     pub(super) context: Context,
     pub(super) api: ObjectApi,
     pub(super) kinds: Kinds,
-    /// Once the history is saved, `from` names that file.
+    /// Once what was found is saved, `from` names that file.
     pub(super) request: Request,
+    /// `--from`, as the user gave it.
+    pub(super) named_source: Option<PathBuf>,
     pub(super) origin: Origin,
     pub(super) reach: Option<Timestamp>,
     /// The time of the first chosen deletion, if all have one.
@@ -120,6 +122,7 @@ impl Undeletion {
             api,
             kinds: Kinds::default(),
             request,
+            named_source: None,
             origin: Origin::default(),
             reach: None,
             since: None,
@@ -144,12 +147,11 @@ impl Undeletion {
         }
     }
 
-    /// The file in which this run has saved the history, for as long as it exists.
+    /// The file in which this run has saved what it found, for as long as it exists.
     pub(super) fn saved(&self) -> Option<&PathBuf> {
-        self.request
-            .from
-            .as_ref()
-            .filter(|it| self.origin == Origin::History && it.exists())
+        self.request.from.as_ref().filter(|it| {
+            self.origin.expires() && it.exists() && Some(*it) != self.named_source.as_ref()
+        })
     }
 
     async fn make_plan(&mut self, environment: &Environment) -> Result<(), ShownError> {
@@ -170,22 +172,13 @@ impl Undeletion {
             self.context.warn(&advice.to_string());
         }
 
-        let files = Files::new(environment);
-        let source = match &self.request.from {
-            Some(from) => {
-                let config = self.request.encryption_config.as_deref();
-                files
-                    .read((&self.api, &self.kinds), from, config, &selection)
-                    .await?
-            }
-            None => {
-                let _progress = self.context.progress("searching the history", None);
-                super::history::find(&self.api, &self.kinds, &selection).await?
-            }
-        };
+        let files = Files::new(environment, self.request.encryption_config.clone());
+        let source = self.find(&files, &selection).await?;
+        self.named_source = self.request.from.clone();
         (self.origin, self.reach) = (source.origin, source.reach);
         let (chosen, presence) = self.plan_from(source, &selection).await?;
-        if self.origin != Origin::Backup {
+        // The files have the resources of a definition even while it is gone.
+        if self.origin != Origin::Backup && self.plan.evidence.is_empty() {
             let definitions = self
                 .plan
                 .create
@@ -207,6 +200,7 @@ impl Undeletion {
             self.refusals
                 .push(self.not_found_refusal(&files, &selection, &missing).await);
         }
+        self.refusals.extend(self.unproved_refusal());
         self.refusals.extend(self.decryption_refusals());
         if self.steps().is_empty() && self.refusals.is_empty() {
             self.forget_returned();
@@ -222,8 +216,8 @@ impl Undeletion {
     ) -> Result<(BTreeSet<ObjectKey>, Presences), ShownError> {
         let chosen = source.choose(&self.request, selection)?;
         self.nearby = recreation::deleted_nearby(&source.objects, &source.deletions, &chosen);
-        // The next compaction can come at any moment, so nothing that can fail or wait goes before this.
-        if source.origin == Origin::History && !chosen.is_empty() {
+        // The next compaction or write can come at any moment, so nothing that can fail or wait goes before this.
+        if source.origin.expires() && !chosen.is_empty() {
             let is_filtered = self.request.selector.is_some() || self.request.since.is_some();
             let searches = if is_filtered { &[][..] } else { &selection.0 };
             self.request.from = Some(self.store().save(Saved::of(
@@ -248,6 +242,7 @@ impl Undeletion {
         let sealed = source
             .undecoded
             .keys()
+            .chain(source.names())
             .filter(|it| !keys.contains(it) && !recreation::is_always_managed(&it.resource));
         let others = sealed.chain(&self.nearby).cloned().collect();
         let (presence, mut others) = tokio::try_join!(
@@ -257,7 +252,7 @@ impl Undeletion {
         others.retain(|_, it| it.uid().is_none());
         self.nearby.retain(|it| others.remove(it).is_some());
         if !others.is_empty() {
-            source.limits.push(format!("these are gone too, and without their encryption key it is unknown whether the selected objects owned them: {}", some_of(others.keys())));
+            source.limits.push(format!("these are gone too, and without their values or encryption keys it is unknown whether the selected objects owned them: {}", some_of(others.keys())));
         }
 
         self.plan = Plan::make(
@@ -266,6 +261,7 @@ impl Undeletion {
             &mut source,
             &chosen,
             &presence,
+            self.request.older,
         )
         .await?;
         for (key, patch) in &self.plan.patches {
@@ -291,7 +287,7 @@ impl Undeletion {
         let saved = from.as_deref().map(Saved::read).transpose()?.flatten();
         let Some(mut source) = saved
             .filter(|_| !definitions.is_empty())
-            .map(|it| it.into_source(&selection))
+            .map(|it| it.into_source(&selection, &[]))
         else {
             return Ok(());
         };

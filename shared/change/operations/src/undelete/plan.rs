@@ -6,18 +6,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base::error::ShownError;
 use futures_util::future::try_join_all;
+use jiff::Timestamp;
 use kube_objects::{Object, ObjectKey, Pattern, ResourceName, Sealing, Selection, Undecryptable};
 use kubernetes::objects::{Collection, Kinds, ObjectApi, View};
 use recreation::helm::{self, Obstacle, Release};
+use recreation::remains::{Evidence, written_at};
 use recreation::{NewUids, Objects, Omission, Owner, VolumeState};
 use serde_json::Value;
 
 use super::presence::{Presence, Presences};
-use super::source::Source;
+use super::request::OlderValues;
+use super::source::{Origin, Source};
 use super::volumes::OldVolume;
 
 /// Each comparison takes a request.
 const MAX_COMPARISONS: usize = 500;
+pub(super) const ONLY_OLDER: &str = "its value is not proved to be the last one";
 
 #[derive(Default)]
 pub(super) struct Plan {
@@ -33,6 +37,10 @@ pub(super) struct Plan {
     pub omitted: BTreeMap<ObjectKey, Omission>,
     /// With the reason.
     pub rejected: BTreeMap<ObjectKey, String>,
+    /// For what is gone and was sought in the members' files.
+    pub evidence: BTreeMap<ObjectKey, Evidence>,
+    /// The objects with an older value, each with the last write that it records.
+    pub older: BTreeMap<ObjectKey, Option<Timestamp>>,
     pub undecrypted: BTreeMap<(Undecryptable, Sealing), Vec<ObjectKey>>,
     /// The objects whose deletion has to end first, without those inside one of them.
     pub terminating: BTreeSet<ObjectKey>,
@@ -58,6 +66,7 @@ impl Plan {
         source: &mut Source,
         chosen: &BTreeSet<ObjectKey>,
         presence: &Presences,
+        older: OlderValues,
     ) -> Result<Self, ShownError> {
         let (mut plan, mut objects) = (Self::default(), Objects::new());
         let is_in_terminating = |key: &ObjectKey| {
@@ -77,6 +86,13 @@ impl Plan {
                 objects.insert(key.clone(), object);
             } else if let Some(problem) = source.undecoded.remove(key).filter(|_| !exists) {
                 plan.reject_undecoded(key, problem);
+            } else if !exists && source.evidence.get(key) == Some(&Evidence::NameOnly) {
+                if recreation::is_always_managed(&key.resource) {
+                    continue;
+                }
+                plan.evidence.insert(key.clone(), Evidence::NameOnly);
+                plan.rejected
+                    .insert(key.clone(), "only its name was found".to_owned());
             }
             // What is in a terminating namespace is about to go.
             if is_chosen && exists && !is_in_terminating(key) {
@@ -115,6 +131,9 @@ impl Plan {
                 }
             }
         }
+        plan.weigh_evidence(source, older);
+        // An older value says nothing about what the object should be now.
+        again.retain(|key, _| source.evidence.get(key) != Some(&Evidence::Older));
         plan.read_volumes(api).await?;
         plan.hold_back(presence);
         for volume in &plan.volumes {
@@ -128,6 +147,28 @@ impl Plan {
         plan.find_stranded(api, kinds, survivors).await?;
         plan.read_releases(api).await?;
         Ok(plan)
+    }
+
+    fn weigh_evidence(&mut self, source: &Source, older: OlderValues) {
+        for (key, object) in &self.create {
+            let Some(evidence) = source.evidence.get(key).copied() else {
+                // What a named backup has added is older too, but the user has asked for it.
+                if !source.evidence.is_empty()
+                    || source.origin == Origin::Backup && source.outdated.contains(key)
+                {
+                    self.evidence.insert(key.clone(), Evidence::Older);
+                    self.older.insert(key.clone(), written_at(object));
+                }
+                continue;
+            };
+            self.evidence.insert(key.clone(), evidence);
+            if evidence == Evidence::Older {
+                self.older.insert(key.clone(), written_at(object));
+                if older == OlderValues::LeftOut {
+                    self.rejected.insert(key.clone(), ONLY_OLDER.to_owned());
+                }
+            }
+        }
     }
 
     fn reject_undecoded(&mut self, key: &ObjectKey, problem: Option<(Undecryptable, Sealing)>) {

@@ -8,16 +8,19 @@ use std::path::{Path, PathBuf};
 use base::human::{human_age, human_time, pluralize};
 use kube_objects::{ObjectKey, Selection, Undecryptable};
 use planner::{Choice, Refusal, RefusalId};
+use recreation::remains::Evidence;
 
 use super::files::Files;
+use super::next_steps::Advice;
+use super::plan::ONLY_OLDER;
 use super::presence::Presence;
 use super::report::{counts, some_of};
 use super::source::Origin;
-use super::{Request, Undeletion};
+use super::{OlderValues, Request, Undeletion};
 
 const MAX_OFFERS: usize = 3;
 /// A large backup takes seconds to read.
-const MAX_OPENED_BACKUPS: usize = 10;
+pub(super) const MAX_OPENED_BACKUPS: usize = 10;
 
 /// Returns the end of the sentence that names a provider, and the remedy. `given` is `--encryption-config`.
 fn decryption_advice(problem: Undecryptable, given: Option<&Path>) -> (String, &'static str) {
@@ -77,7 +80,7 @@ impl Undeletion {
         let sentence = if self.origin == Origin::History {
             remedy.push(
                 match self.limits.is_empty() && self.request.since.is_none() {
-                    true => "Check the name and the namespace. If they are right, it is too late."
+                    true => "Check the name and the namespace. If they are right, it is too late for the history."
                         .to_owned(),
                     false => "Check the name and the namespace.".to_owned(),
                 },
@@ -87,6 +90,15 @@ impl Undeletion {
                 None => "The history lasts five to ten minutes.".to_owned(),
             });
             format!("no deletion of {subject} was found in etcd's history")
+        } else if self.origin == Origin::Files && self.named_source.is_none() {
+            remedy.push(
+                "Check the name and the namespace. If they are right, it is too late.".to_owned(),
+            );
+            remedy.extend(
+                self.reach
+                    .map(|it| format!("The longest log begins at {}.", human_time(it))),
+            );
+            format!("no deletion of {subject} was found in etcd's history or in the members' logs")
         } else {
             remedy.push(
                 "Check the name and the namespace, and that the object existed at that time."
@@ -113,7 +125,65 @@ impl Undeletion {
             };
             Choice::new(label, [self.command(&request).into()])
         });
-        Refusal::new(RefusalId::ObjectsNotFound, sentence, remedy.join(" ")).with_choices(choices)
+        // Plain `--all` keeps to the history.
+        let can_go_further = self.request.since.is_some() || !missing.is_empty();
+        let further = (self.origin == Origin::History && !files.reaches_nodes() && can_go_further).then(|| {
+            Choice::new(
+                "The members' files often keep deleted objects for hours. If you can log in to the nodes, search them at once.",
+                [self.command_over_ssh().into()],
+            )
+        });
+        Refusal::new(RefusalId::ObjectsNotFound, sentence, remedy.join(" "))
+            .with_choices(further.into_iter().chain(choices))
+    }
+
+    /// Refuses a run that has nothing to create, because no last value was found.
+    pub(super) fn unproved_refusal(&self) -> Option<Refusal> {
+        let plan = &self.plan;
+        let unproved = Vec::from_iter(
+            plan.evidence
+                .iter()
+                .filter(|it| *it.1 != Evidence::Last)
+                .map(|it| it.0),
+        );
+        if unproved.is_empty()
+            || !plan.create.is_empty()
+            || !plan.finish.is_empty()
+            || !plan.terminating.is_empty()
+        {
+            return None;
+        }
+        let sentence = format!("the last value of {} was not found", some_of(unproved));
+        let advice = self.unproved_advice();
+        let remedy = Vec::from_iter(advice.iter().map(|it| it.text.as_str())).join(" ");
+        let commands = Vec::from_iter(advice.into_iter().flat_map(|it| it.commands));
+        Some(Refusal::new(RefusalId::ObjectsNotFound, sentence, remedy).with_commands(commands))
+    }
+
+    pub(super) fn unproved_advice(&self) -> Vec<Advice> {
+        let mut advice = Vec::new();
+        if self
+            .plan
+            .evidence
+            .values()
+            .any(|it| *it == Evidence::NameOnly)
+        {
+            advice.push(Advice::new(
+                "What is known only by name was last written before the log begins, and its pages are overwritten. Name a backup with `--from FILE`, or apply it again from your own sources.",
+                [],
+            ));
+        }
+        if self.plan.rejected.values().any(|it| it == ONLY_OLDER) {
+            let request = Request {
+                older: OlderValues::Included,
+                ..self.again()
+            };
+            advice.push(Advice::new(
+                "An older value lacks any later change. To create those objects anyway:",
+                [self.command(&request)],
+            ));
+        }
+        advice
     }
 
     /// The newest files that have a missing object, each with a label, and how many backups were not read.
@@ -126,7 +196,11 @@ impl Undeletion {
         let is_other = |path: &PathBuf| Some(path) != self.request.from.as_ref();
         let (mut offers, mut unopened) = (Vec::new(), 0);
         for (path, saved) in self.store().files().filter(|it| is_other(&it.0)) {
-            let keys = saved.into_source(selection).objects.into_keys();
+            let source = saved.into_source(selection, &[]);
+            let keys = source
+                .objects
+                .into_keys()
+                .chain(source.undecoded.into_keys());
             if offers.len() < MAX_OFFERS && self.has_lost_object(keys, selection, missing).await {
                 offers.push((path, "What an earlier search has saved.".to_owned()));
             }

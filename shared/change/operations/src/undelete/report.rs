@@ -10,6 +10,7 @@ use base::terminal::printable;
 use engine::journal::Outcome;
 use engine::{Report, Summary, Table, exit};
 use kube_objects::{ObjectKey, Pattern, ResourceName, Selection};
+use recreation::remains::Evidence;
 use recreation::{Group, Omission};
 use serde_json::{Value, json};
 
@@ -58,8 +59,14 @@ pub(super) fn counts<'k>(keys: impl IntoIterator<Item = &'k ObjectKey>) -> Strin
 
 impl Undeletion {
     pub(super) fn source(&self) -> String {
-        match &self.request.from {
-            Some(path) if self.origin != Origin::History => printable(&path.to_string_lossy()),
+        let named = self
+            .named_source
+            .as_ref()
+            .map(|it| printable(&it.to_string_lossy()));
+        match (self.origin, named) {
+            (Origin::Files, Some(path)) => format!("{path} and etcd's log"),
+            (Origin::Files, None) => "the members' files".to_owned(),
+            (Origin::Saved | Origin::Backup, Some(path)) => path,
             _ => "etcd's history".to_owned(),
         }
     }
@@ -74,7 +81,7 @@ impl Undeletion {
         let mut notes = Vec::new();
         let create = &self.plan.create;
         let outdated = Vec::from_iter(create.keys().filter(|it| source.outdated.contains(it)));
-        if !outdated.is_empty() {
+        if !outdated.is_empty() && source.origin == Origin::History {
             let count = pluralize(outdated.len() as u64, "object");
             notes.push(format!("The history was only sampled for {count}, so the time of deletion is rough, and a change shortly before it may be missing: {}.", some_of(outdated)));
         }
@@ -149,6 +156,25 @@ impl Undeletion {
         (!names.is_empty()).then(|| ("exists again, but differs", names.join(", ")))
     }
 
+    fn with_evidence(&self, evidence: Evidence) -> impl Iterator<Item = &ObjectKey> {
+        self.plan
+            .evidence
+            .iter()
+            .filter(move |it| *it.1 == evidence)
+            .map(|it| it.0)
+    }
+
+    /// Each one is named, because the user has to judge it.
+    fn older_values(&self) -> String {
+        let older = self.plan.older.iter().map(|(key, time)| {
+            let age = time.map_or("of an unknown age".to_owned(), |it| {
+                format!("at most {} old", human_age(it))
+            });
+            format!("{} ({age})", printable(&key.to_string()))
+        });
+        Vec::from_iter(older).join(", ")
+    }
+
     fn facts(&self) -> Vec<(&'static str, String)> {
         let plan = &self.plan;
         let omitted = |kind| {
@@ -177,6 +203,15 @@ impl Undeletion {
                 reach.or(unknown).unwrap_or_default(),
             ),
             ("deleted at about", deleted.unwrap_or_default()),
+            (
+                "proved to be the last value",
+                counts(self.with_evidence(Evidence::Last)),
+            ),
+            ("older value", self.older_values()),
+            (
+                "known only by name",
+                some_of(self.with_evidence(Evidence::NameOnly)),
+            ),
             ("left to controllers", counts(omitted(Omission::Managed))),
             ("left out as finished", some_of(omitted(Omission::Finished))),
             (
@@ -209,6 +244,9 @@ impl Undeletion {
             "searched_back_to": self.reach,
             field: keys,
             "groups": Vec::from_iter(self.groups.iter().filter(|_| self.request.all).map(group)),
+            "proved": Vec::from_iter(self.with_evidence(Evidence::Last)),
+            "older": Vec::from_iter(self.plan.older.iter().map(|(key, time)| json!({"object": key, "written": time}))),
+            "name_only": Vec::from_iter(self.with_evidence(Evidence::NameOnly)),
             "existing": self.plan.existing,
             "differing": Vec::from_iter(self.plan.with_likeness(Likeness::Different)),
             "deleted_nearby": self.nearby,
@@ -287,7 +325,15 @@ impl Undeletion {
                 advice.to_string()
             });
         }
-        notes.extend(self.saved().map(|it| format!("The history expires, so the objects were saved for `--from`. Any Secrets in this file are not encrypted: {}", it.display())));
+        let saving = match self.origin {
+            Origin::Files => {
+                "etcd overwrites its files, so the objects were saved for `--from`. This file can hold unencrypted Secrets"
+            }
+            _ => {
+                "The history expires, so the objects were saved for `--from`. Any Secrets in this file are not encrypted"
+            }
+        };
+        notes.extend(self.saved().map(|it| format!("{saving}: {}", it.display())));
         let title = match (create.len(), self.plan.finish.len()) {
             _ if !self.refusals.is_empty() => String::new(),
             (0, 0) => "create nothing".to_owned(),
@@ -325,7 +371,16 @@ impl Undeletion {
         facts.extend(self.differing());
         let mut next = Vec::from_iter(self.remaining_work().iter().map(Advice::to_string));
         let rejected = self.plan.rejected.len() as u64;
-        if self.unblocking.is_empty() && (rejected > 0 || self.changes.contains_key(UNFINISHED)) {
+        let is_correctable = |key| {
+            self.plan
+                .evidence
+                .get(key)
+                .is_none_or(|it| *it == Evidence::Last)
+        };
+        if self.unblocking.is_empty()
+            && (self.plan.rejected.keys().any(is_correctable)
+                || self.changes.contains_key(UNFINISHED))
+        {
             next.push(
                 Advice::new(
                     "Once the causes are corrected, this does the rest:",

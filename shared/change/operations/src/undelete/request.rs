@@ -25,6 +25,15 @@ pub enum Namespaces {
     All,
 }
 
+/// What to do with a value that is not proved to be an object's last one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum OlderValues {
+    #[default]
+    LeftOut,
+    Included,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
     /// `TYPE/NAME…`, or `TYPE[,TYPE…] NAME…`. With `all`, it has at most the types.
@@ -35,6 +44,8 @@ pub struct Request {
     pub encryption_config: Option<PathBuf>,
     pub selector: Option<LabelSelector>,
     pub since: Option<Timestamp>,
+    #[serde(default)]
+    pub older: OlderValues,
     /// A saved file can gain objects, and a resumed run creates only these.
     pub confirmed: Option<BTreeSet<ObjectKey>>,
     /// The definitions whose resources can be read from the history only once they are back.
@@ -165,6 +176,7 @@ impl Request {
                     .map(|it| format!(" {flag} {}", quote(&it.to_string_lossy()))),
             );
         }
+        line.extend((self.older == OlderValues::Included).then_some(" --include-older"));
         line
     }
 }

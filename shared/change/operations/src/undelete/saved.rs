@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Keeps what was found in the history, which expires. The searches of one cluster share a file, and an object
+//! Keeps what was found in the history or in the members' files, where it does not last. The searches of one cluster share a file, and an object
 //! leaves it once it is back.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,8 +11,9 @@ use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
 use cli::system::{create_private_dir, private_file};
-use kube_objects::{Extract, Object, ObjectKey, Pattern, Selection, StoredValue};
+use kube_objects::{EncryptionConfig, Extract, Object, ObjectKey, Pattern, Selection, StoredValue};
 use recreation::Deletion;
+use recreation::remains::Evidence;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -44,6 +45,9 @@ struct Entry {
     #[serde(flatten)]
     stored: StoredValue,
     deletion: Option<Deletion>,
+    /// Only from the members' files. With `NameOnly`, the value is empty.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    evidence: Option<Evidence>,
 }
 
 impl Entry {
@@ -85,17 +89,23 @@ impl Saved {
             keys.iter().flat_map(ObjectKey::containers),
         ));
         let entries = keys.into_iter().filter_map(|key| {
-            let (value, deletion) = (
-                source.objects.get(&key)?.encode().1,
+            let (deletion, evidence) = (
                 source.deletions.get(&key).copied(),
+                source.evidence.get(&key).copied(),
             );
+            let (etcd_key, value) = match source.sealed.get(&key) {
+                Some(sealed) => (sealed.etcd_key.clone(), sealed.value.clone()),
+                None if evidence == Some(Evidence::NameOnly) => Default::default(),
+                None => (String::new(), source.objects.get(&key)?.encode().1),
+            };
             Some(Entry {
                 stored: StoredValue {
                     key,
-                    etcd_key: String::new(),
+                    etcd_key,
                     value,
                 },
                 deletion,
+                evidence,
             })
         });
         let found = Found {
@@ -109,17 +119,31 @@ impl Saved {
         }
     }
 
-    pub fn into_source(self, selection: &Selection) -> Source {
+    pub fn values(&self) -> impl Iterator<Item = &[u8]> {
+        self.found.objects.iter().map(|it| &it.stored.value[..])
+    }
+
+    pub fn into_source(self, selection: &Selection, keys: &[EncryptionConfig]) -> Source {
         let mut source = Source {
             origin: Origin::Saved,
             limits: self.found.limits,
             ..Source::default()
         };
-        for Entry { stored, deletion } in self.found.objects {
+        for Entry {
+            stored,
+            deletion,
+            evidence,
+        } in self.found.objects
+        {
             source
                 .deletions
                 .extend(deletion.map(|it| (stored.key.clone(), it)));
-            source.add(stored, &[]);
+            source
+                .evidence
+                .extend(evidence.map(|it| (stored.key.clone(), it)));
+            if evidence != Some(Evidence::NameOnly) {
+                source.add(stored, keys);
+            }
         }
         for key in selection
             .named()
@@ -144,10 +168,19 @@ impl Saved {
     fn can_join(&self, other: &Self) -> bool {
         let own = BTreeMap::from_iter(self.found.objects.iter().map(|it| (&it.stored.key, it)));
         let entries = self.found.objects.iter().chain(&other.found.objects);
+        // The history counts revisions, and a log counts entries.
+        let is_from_files =
+            |saved: &Self| saved.found.objects.iter().any(|it| it.evidence.is_some());
         entries.map(|it| it.stored.value.len()).sum::<usize>() <= Extract::MAX_BYTES
+            && is_from_files(self) == is_from_files(other)
             && other.found.objects.iter().all(|new| {
                 own.get(&new.stored.key).is_none_or(|old| {
-                    old.stored.value == new.stored.value || old.uid() == new.uid()
+                    // A later search can find less, because free pages are overwritten.
+                    old.evidence == new.evidence
+                        && (old.stored.value == new.stored.value
+                            || new.evidence != Some(Evidence::Older)
+                                && old.uid().is_some()
+                                && old.uid() == new.uid())
                 })
             })
     }
@@ -305,7 +338,7 @@ mod tests {
             let source = Saved::read(&path)
                 .unwrap()
                 .unwrap()
-                .into_source(&Selection::default());
+                .into_source(&Selection::default(), &[]);
             let keys = Vec::from_iter(source.objects.keys().map(ObjectKey::to_string));
             assert_eq!(keys, ["configmaps/settings in shop"]);
             assert_eq!(source.deletions.len(), deletions);

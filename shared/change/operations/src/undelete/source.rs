@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The objects that were found in the history, in a backup or in a saved file.
+//! The objects that were found in the history, in the members' files, in a backup or in a saved file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use kube_objects::{
     EncryptionConfig, Object, ObjectKey, Sealing, Selection, StoredValue, Undecryptable,
 };
+use recreation::remains::Evidence;
 use recreation::{Deletions, Filter, Objects};
 
 use super::Request;
@@ -17,9 +18,18 @@ use super::Request;
 pub(super) enum Origin {
     #[default]
     History,
-    /// A file with what an earlier search has found in the history.
+    /// The logs and the pages of the members.
+    Files,
+    /// A file with what an earlier search has found.
     Saved,
     Backup,
+}
+
+impl Origin {
+    /// Whether what is found there must be saved at once.
+    pub fn expires(self) -> bool {
+        matches!(self, Self::History | Self::Files)
+    }
 }
 
 /// It can have more than the user has asked for.
@@ -29,13 +39,19 @@ pub(super) struct Source {
     pub objects: Objects,
     /// With `None`, the value is damaged.
     pub undecoded: BTreeMap<ObjectKey, Option<(Undecryptable, Sealing)>>,
+    /// The encrypted values as they were stored. They are saved in that form.
+    pub sealed: BTreeMap<ObjectKey, StoredValue>,
+    /// Only for what was found in the members' files.
+    pub evidence: BTreeMap<ObjectKey, Evidence>,
     pub deletions: Deletions,
     /// The objects that may have changed after they were last seen.
     pub outdated: BTreeSet<ObjectKey>,
     /// The UIDs of a backup's objects that still exist.
     pub living: BTreeSet<String>,
-    /// When the history begins.
+    /// When the history or the log begins.
     pub reach: Option<Timestamp>,
+    /// Whether the deletion of a selected namespace or definition began before the history.
+    pub is_cut: bool,
     /// Why objects may be missing.
     pub limits: Vec<String>,
     pub notes: Vec<String>,
@@ -43,10 +59,33 @@ pub(super) struct Source {
 
 impl Source {
     pub fn add(&mut self, stored: StoredValue, keys: &[EncryptionConfig]) {
+        let key = stored.key.clone();
+        self.remove_value(&key);
         match decode(&stored, keys) {
-            Ok(Some(object)) => drop(self.objects.insert(stored.key, object)),
-            problem => drop(self.undecoded.insert(stored.key, problem.err())),
+            Ok(Some(object)) => drop(self.objects.insert(key.clone(), object)),
+            problem => drop(self.undecoded.insert(key.clone(), problem.err())),
         }
+        if Sealing::of(&stored.value).is_some() {
+            self.sealed.insert(key, stored);
+        }
+    }
+
+    pub fn remove_value(&mut self, key: &ObjectKey) {
+        self.objects.remove(key);
+        self.undecoded.remove(key);
+        self.sealed.remove(key);
+    }
+
+    pub fn has(&self, key: &ObjectKey) -> bool {
+        self.objects.contains_key(key) || self.undecoded.contains_key(key)
+    }
+
+    /// The objects of which only the name was found.
+    pub fn names(&self) -> impl Iterator<Item = &ObjectKey> {
+        self.evidence
+            .iter()
+            .filter(|it| *it.1 == Evidence::NameOnly)
+            .map(|it| it.0)
     }
 
     pub fn choose(
@@ -59,6 +98,9 @@ impl Source {
             let cause = match self.origin {
                 Origin::History => {
                     "their times come from the Leases in kube-system, which could not be read"
+                }
+                Origin::Files => {
+                    "their times come from the Leases in kube-system, and the log has none"
                 }
                 Origin::Saved | Origin::Backup => {
                     "this file does not say when an object was deleted"
@@ -76,7 +118,7 @@ impl Source {
         };
         let mut chosen = recreation::choose(
             &self.objects,
-            self.undecoded.keys(),
+            self.undecoded.keys().chain(self.names()),
             &self.deletions,
             &filter,
         );
@@ -90,7 +132,7 @@ impl Source {
     }
 }
 
-fn decode(
+pub(super) fn decode(
     stored: &StoredValue,
     keys: &[EncryptionConfig],
 ) -> Result<Option<Object>, (Undecryptable, Sealing)> {

@@ -159,7 +159,7 @@ impl Contents {
 
 impl Location {
     /// The database and the segments of the log.
-    pub(super) fn files(&self) -> Result<(Option<PathBuf>, Vec<PathBuf>), DbError> {
+    pub fn files(&self) -> Result<(Option<PathBuf>, Vec<PathBuf>), DbError> {
         Ok(match self {
             Self::Member { snap_dir, wal_dir } => {
                 (Some(snap_dir.join("db")), segments_in(Some(wal_dir))?)

@@ -8,6 +8,7 @@ pub const ENTRY_NORMAL: i32 = 0;
 pub const COMPARE_EQUAL: i32 = 0;
 pub const COMPARE_MOD_REVISION: i32 = 2;
 pub const ALARM_GET: i32 = 0;
+pub const ALARM_ACTIVATE: i32 = 1;
 pub const ALARM_DEACTIVATE: i32 = 2;
 
 /// `etcdserverpb.InternalRaftRequest`.

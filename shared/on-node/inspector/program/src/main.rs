@@ -9,6 +9,7 @@
 //! | `inventory SCOPE` | The `Inventory` of a `Scope`, which is given as JSON |
 //! | `profile FILE` | The `Profile` of a backup, or `null` without Kubernetes objects |
 //! | `objects REQUEST` | The `Extract` for a `Location` and a `Selection`, which are given as JSON |
+//! | `remains` | The `Remains` for a `Location` and a `Search`, which are one line of JSON on standard input |
 //! | `log DIRECTORY` | The `WalHistory`, or `null` if the log has a fault |
 //! | `contents` | The answer to a `Location` and a `Query`, which are one line of JSON on standard input |
 //! | `describe DATA_DIRECTORY WAL_DIRECTORY` | Sentences about the damage |
@@ -93,6 +94,13 @@ fn run(command: &str, paths: &[PathBuf]) -> Result<(), Box<dyn Error>> {
                 &kube_objects::Extract::read(&location, &selection)
                     .map_err(|it| it as Box<dyn Error>)?,
             )
+        }
+        ("remains", []) => {
+            let mut line = String::new();
+            io::stdin().read_line(&mut line)?;
+            let (location, search) = serde_json::from_str(&line)?;
+            let remains = kube_objects::remains::Remains::read(&location, &search);
+            print(&remains.map_err(|it| it as Box<dyn Error>)?)
         }
         ("log", [directory]) => print(&sound_history(directory)?),
         ("describe" | "damage", [data_dir, wal_dir]) => {
