@@ -9,6 +9,7 @@
 mod agreement;
 mod branch;
 mod damage;
+mod deleted;
 mod etcd;
 mod history;
 mod http;

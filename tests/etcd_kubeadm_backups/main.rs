@@ -6,6 +6,7 @@
 
 mod accidents;
 mod applications;
+mod hours_later;
 mod restore;
 mod shop;
 mod site;

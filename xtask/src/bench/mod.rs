@@ -25,6 +25,7 @@ mod startup;
 mod times;
 mod top;
 mod undelete;
+mod undelete_files;
 mod vpn;
 
 use base::error::ShownError;
@@ -40,6 +41,8 @@ pub enum Bench {
     Diff,
     /// Finding a namespace in 1 GB beside `etcdutl snapshot restore`, and creating its 5,000 objects beside `kubectl create`
     Undelete,
+    /// Searching 1 GB and five log files for a deleted namespace, beside `etcdctl snapshot save`
+    UndeleteFiles,
     /// `kubectl etcd-health top` beside `etcdctl snapshot save` and `etcdutl snapshot status`
     Top(top::BenchTop),
     /// Diagnosing a saved log, beside ripgrep
@@ -79,6 +82,7 @@ impl Bench {
             Self::Db(db) => db.run(printer),
             Self::Diff => diff::run(printer),
             Self::Undelete => undelete::run(printer),
+            Self::UndeleteFiles => undelete_files::run(printer),
             Self::Top(top) => top.run(printer),
             Self::Logs(logs) => logs.run(printer),
             Self::Maintenance(maintenance) => maintenance.run(printer),

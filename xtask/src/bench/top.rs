@@ -18,7 +18,7 @@ use super::filler::lab_etcd;
 use super::health::{Programs, met};
 use super::memory::peak_megabytes_with;
 
-type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
+pub type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
 const SAMPLE_SECONDS: f64 = 5.0;
 /// Ten times the keys may cost this much more, which allows for noise and for the processor's caches.
@@ -188,9 +188,11 @@ fn fastest(run: &dyn Fn() -> Outcome<Cost>) -> Outcome<Cost> {
 }
 
 async fn connect(cluster: &EtcdProcesses) -> Outcome<EtcdClient> {
-    let [ca, cert, key] = cluster
-        .client_files()
-        .map(|path| net::Pem::load("file", &path));
+    connect_to(&cluster.endpoints()[0], cluster.client_files()).await
+}
+
+pub async fn connect_to(url: &str, files: [std::path::PathBuf; 3]) -> Outcome<EtcdClient> {
+    let [ca, cert, key] = files.map(|path| net::Pem::load("file", &path));
     let tls = net::TlsMaterial {
         ca: Some(ca?),
         cert: Some(cert?),
@@ -198,12 +200,7 @@ async fn connect(cluster: &EtcdProcesses) -> Outcome<EtcdClient> {
         insecure: false,
     };
     let dialer = Dialer::new(Arc::new(net::client_config(&tls)?), PATIENCE);
-    Ok(EtcdClient::connect(
-        &dialer,
-        &Endpoint::parse(&cluster.endpoints()[0], true)?,
-        PATIENCE,
-    )
-    .await?)
+    Ok(EtcdClient::connect(&dialer, &Endpoint::parse(url, true)?, PATIENCE).await?)
 }
 
 /// Writes 1000 custom resources for each megabyte, of a size at which four fill a page.
@@ -226,7 +223,7 @@ async fn fill(cluster: &EtcdProcesses, megabytes: Range<u64>) -> Outcome<()> {
 }
 
 /// Returns the 99th percentile, in milliseconds, of the writes during `work`.
-fn under_writes<T: Send>(
+pub fn under_writes<T: Send>(
     runtime: &Runtime,
     client: &EtcdClient,
     work: impl FnOnce() -> Outcome<T> + Send,

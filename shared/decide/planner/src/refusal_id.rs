@@ -299,7 +299,7 @@ refusals! {
         "Their names are still taken, a terminating namespace accepts no object, and a deletion cannot be cancelled.";
     ObjectsNotFound "objects-not-found":
         "the source of an undeletion does not have the objects",
-        "etcd keeps its history for five to ten minutes, and a backup has only what existed then.";
+        "etcd keeps its history for five to ten minutes and its log for hours, and a backup has only what existed then.";
     CannotDecrypt "cannot-decrypt":
         "objects to undelete are encrypted with a key that is not available",
         "Their workloads would start without them, and an operator could generate new ones.";
