@@ -9,7 +9,7 @@ use std::time::Duration;
 use etcd_api::{Compare, CompareOp, Dialer, Endpoint, EtcdClient, GetOptions, Txn, TxnOp};
 use etcd_files::contents::Location;
 use futures_util::future::join_all;
-use kube_objects::remains::{Remains, Search};
+use kube_objects::remains::{Remains, Search, Trace};
 use kube_objects::{Object, Pattern, Selection};
 use lab::PATIENCE;
 use lab::loopback::EtcdProcesses;
@@ -98,11 +98,8 @@ impl Lane {
             for _ in 0..3 {
                 // Most requests concern recent objects, so that some others grow older than the log.
                 let count = self.records.len();
-                let back = if self.random.bool() {
-                    count.min(5)
-                } else {
-                    count
-                };
+                let is_recent = self.random.bool();
+                let back = if is_recent { count.min(5) } else { count };
                 let key = format!(
                     "/registry/configmaps/shop/{}-{}",
                     self.number,
@@ -115,7 +112,10 @@ impl Lane {
                     _ => stored.last().unwrap().0,
                 };
                 let value = (revision == 0 || self.random.u8(..3) > 0).then(|| self.value());
-                self.send(client, &key, revision, value).await;
+                // An API server reads an object before it deletes it, so it cannot delete one that is long gone.
+                if value.is_some() || self.records[&key].exists || is_recent {
+                    self.send(client, &key, revision, value).await;
+                }
             }
         }
         let living = self.records.iter().filter(|it| is_last && it.1.exists);
@@ -180,6 +180,22 @@ async fn lose_entries(cluster: &mut EtcdProcesses, lanes: &mut [Lane]) -> EtcdCl
     connect(cluster, leader).await
 }
 
+fn describe(trace: &Trace, record: &Record, remains: &Remains) -> String {
+    let lives = trace.lives.iter().map(|life| {
+        let versions = life
+            .versions
+            .iter()
+            .map(|it| (it.revision, it.until, it.value.is_some()));
+        (Vec::from_iter(versions), life.end)
+    });
+    let revisions = Vec::from_iter(record.stored.iter().map(|it| it.0));
+    format!(
+        "it had {revisions:?}, and {:?} has {:?}",
+        remains.log,
+        Vec::from_iter(lives)
+    )
+}
+
 /// Returns how many of the deleted objects have which evidence, and where the log begins.
 fn check(cluster: &EtcdProcesses, member: usize, lanes: &[Lane]) -> (BTreeMap<String, usize>, u64) {
     let selection = Selection(vec![Pattern {
@@ -210,7 +226,8 @@ fn check(cluster: &EtcdProcesses, member: usize, lanes: &[Lane]) -> (BTreeMap<St
         match evidence {
             Some(Evidence::Last) => assert!(
                 value == Some(&record.stored.last().unwrap().1),
-                "{key} had another last value"
+                "{key} had another last value on member {member}: {}",
+                describe(found[key].trace, record, &remains)
             ),
             Some(Evidence::Older) => assert!(
                 record.stored.iter().any(|it| value == Some(&it.1)),

@@ -62,7 +62,7 @@ fn take_scheduled_backup(site: &Site) {
         .replace("\\%", "%")
         .replace("~/.krew/bin/", "")
         .replace("ubuntu@cp1", "n1");
-    site.user.expect(&command, 0, &[]);
+    site.user.expect(&format!("sh -c '{command}'"), 0, &[]);
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn a_namespace_returns_without_a_backup() {
     };
     let preflight = |phrases: &[&str]| {
         site.user.expect(
-            "COLUMNS=999 kubectl etcd-health preflight --ssh n1",
+            "env COLUMNS=999 kubectl etcd-health preflight --ssh n1",
             3,
             phrases,
         )

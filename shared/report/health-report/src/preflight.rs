@@ -143,9 +143,7 @@ pub fn render_preflight(forecast: &Forecast, next: Option<&str>, options: Report
 fn log_line(report: &BackupReport) -> Option<String> {
     let log = report.log.as_ref()?;
     let effect = match log.reaches_backup {
-        Some(true) => {
-            "It reaches the newest backup, so the two have the last value of each object."
-        }
+        Some(true) => "It reaches the newest backup, so no write is missing between the two.",
         Some(false) => {
             "It does not reach the newest backup, so a value that was written between the two may be lost. Take backups more often."
         }

@@ -209,7 +209,16 @@ mod tests {
             2
         );
         assert_eq!(record.restore.unwrap().revision, 2_000_000_819);
-        assert_eq!(record.kubernetes.unwrap().remaining_steps.len(), 3);
+        let restore = record.kubernetes.unwrap();
+        assert!(restore.remaining_steps.len() == 3 && !restore.has_own_nodes);
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/own-nodes");
+        assert!(
+            Record::load(&directory)
+                .unwrap()
+                .kubernetes
+                .unwrap()
+                .has_own_nodes
+        );
     }
 
     #[test]

@@ -217,7 +217,7 @@ impl Undeletion {
         let chosen = source.choose(&self.request, selection)?;
         self.nearby = recreation::deleted_nearby(&source.objects, &source.deletions, &chosen);
         // The next compaction or write can come at any moment, so nothing that can fail or wait goes before this.
-        if source.origin.expires() && !chosen.is_empty() {
+        if source.origin.expires() && chosen.iter().any(|it| source.has(it)) {
             let is_filtered = self.request.selector.is_some() || self.request.since.is_some();
             let searches = if is_filtered { &[][..] } else { &selection.0 };
             self.request.from = Some(self.store().save(Saved::of(

@@ -154,8 +154,13 @@ impl Undeletion {
             return None;
         }
         let sentence = format!("the last value of {} was not found", some_of(unproved));
-        let advice = self.unproved_advice();
-        let remedy = Vec::from_iter(advice.iter().map(|it| it.text.as_str())).join(" ");
+        let (advice, mut remedy) = (self.unproved_advice(), self.source_notes());
+        remedy.extend(
+            (!plan.older.is_empty())
+                .then(|| format!("These have an older value: {}.", self.older_values())),
+        );
+        remedy.extend(advice.iter().map(|it| it.text.clone()));
+        let remedy = remedy.join(" ");
         let commands = Vec::from_iter(advice.into_iter().flat_map(|it| it.commands));
         Some(Refusal::new(RefusalId::ObjectsNotFound, sentence, remedy).with_commands(commands))
     }

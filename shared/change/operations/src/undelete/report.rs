@@ -156,7 +156,7 @@ impl Undeletion {
         (!names.is_empty()).then(|| ("exists again, but differs", names.join(", ")))
     }
 
-    fn with_evidence(&self, evidence: Evidence) -> impl Iterator<Item = &ObjectKey> {
+    pub(super) fn with_evidence(&self, evidence: Evidence) -> impl Iterator<Item = &ObjectKey> {
         self.plan
             .evidence
             .iter()
@@ -165,7 +165,7 @@ impl Undeletion {
     }
 
     /// Each one is named, because the user has to judge it.
-    fn older_values(&self) -> String {
+    pub(super) fn older_values(&self) -> String {
         let older = self.plan.older.iter().map(|(key, time)| {
             let age = time.map_or("of an unknown age".to_owned(), |it| {
                 format!("at most {} old", human_age(it))

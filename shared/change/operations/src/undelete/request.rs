@@ -224,6 +224,10 @@ mod tests {
             request.arguments(),
             "undelete cm/settings -n shop --from /backups/deleted.json"
         );
+        let request: Request =
+            serde_json::from_str(include_str!("../../testdata/undelete/undelete-older.json"))
+                .unwrap();
+        assert!(request.arguments().ends_with(".json --include-older"));
         let request: Request = serde_json::from_str(include_str!(
             "../../testdata/undelete/undelete-filtered.json"
         ))

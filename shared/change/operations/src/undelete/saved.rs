@@ -331,7 +331,11 @@ mod tests {
 
     #[test]
     fn the_stored_files_of_version_1_open() {
-        for (name, deletions) in [("deleted.json", 0), ("deleted-dated.json", 1)] {
+        for (name, deletions) in [
+            ("deleted.json", 0),
+            ("deleted-dated.json", 1),
+            ("deleted-from-files.json", 3),
+        ] {
             let path = Path::new(env!("CARGO_MANIFEST_DIR"))
                 .join("testdata/undelete")
                 .join(name);
@@ -342,6 +346,10 @@ mod tests {
             let keys = Vec::from_iter(source.objects.keys().map(ObjectKey::to_string));
             assert_eq!(keys, ["configmaps/settings in shop"]);
             assert_eq!(source.deletions.len(), deletions);
+            if deletions == 3 {
+                let evidence = [Evidence::NameOnly, Evidence::Older, Evidence::Last];
+                assert!(source.evidence.values().eq(&evidence) && source.sealed.len() == 1);
+            }
         }
     }
 

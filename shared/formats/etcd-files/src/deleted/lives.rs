@@ -86,6 +86,8 @@ pub(super) fn lives(
     let (mut lives, mut versions) = (Vec::new(), Vec::<Version<WriteId>>::new());
     // These are the requests since `named` was first named, without those that were certainly too late.
     let (mut named, mut rivals) = (0, Vec::<&Event>::new());
+    // A request that names a revision from before the log can be so late that an earlier creation has succeeded.
+    let mut creations = Vec::<WriteId>::new();
     for event in events.iter().map(Some).chain([None]) {
         if let Some(event) = event {
             match (event.compare, event.action) {
@@ -132,7 +134,12 @@ pub(super) fn lives(
                 Some(revision) => is_regular && revision > horizon.revision,
                 None => is_orderly && is_recent,
             };
-            let is_agreed = |first: &WriteId| writes.iter().all(|it| it.digest == first.digest);
+            let is_agreed = |first: &WriteId| {
+                writes
+                    .iter()
+                    .chain(&creations)
+                    .all(|it| it.digest == first.digest)
+            };
             versions.push(Version {
                 revision,
                 until: event.map_or(u64::MAX, |it| it.index),
@@ -143,6 +150,16 @@ pub(super) fn lives(
             });
         }
         named = revision.unwrap_or(named);
+        if named > horizon.revision || revision.is_none() {
+            creations.clear();
+        } else {
+            let is_creation = |it: &WriteId| {
+                rivals
+                    .iter()
+                    .any(|event| (event.index, event.compare) == (it.index, Some(0)))
+            };
+            creations.extend(writes.into_iter().filter(is_creation));
+        }
         rivals = Vec::from_iter(event);
     }
     if !versions.is_empty() {
@@ -240,6 +257,7 @@ mod tests {
             ("a50 -101", "?a Deleted"),
             // The key may have been deleted before the log began.
             ("a50 b0 -101", "?? Deleted"),
+            ("a0 b50 -101", "?? Deleted"),
             ("a0 b101 c -105", "?? Unclear"),
             // The first request named a revision that the key never had.
             ("a0 x900 b101 -105", "?? Open"),

@@ -20,7 +20,7 @@ use crate::{DatabaseState, FileSource, Source as _, read_database_state};
 
 /// Requests that were on their way when the log began can name older revisions, but not this many for one key.
 const FRESH_REVISIONS: u8 = 8;
-/// Such requests have arrived after this many entries.
+/// Such requests have arrived after this many entries, unless the cluster is busy.
 const SETTLING_ENTRIES: u64 = 1000;
 
 /// Covers the last stretch of the log that lacks no entry.
@@ -186,6 +186,16 @@ impl DeletionLog {
                     .max(*entries.end()),
             });
             self.rises = HashMap::new();
+        }
+    }
+
+    /// Declares that requests from before the log can have arrived up to this entry.
+    pub fn settle_at(&mut self, index: u64) {
+        // Nothing comes before the first entry.
+        if let Some(horizon) = &mut self.horizon
+            && self.entries.as_ref().is_some_and(|it| *it.start() > 1)
+        {
+            horizon.index = horizon.index.max(index);
         }
     }
 

@@ -33,6 +33,17 @@ impl Clock {
         Some(self.0.get(self.0.partition_point(|it| it.0 < index))?.1)
     }
 
+    /// The first entry that is this much later than the one at `index`. `None` if the log has no times.
+    pub fn index_after(&self, index: u64, seconds: i64) -> Option<u64> {
+        let time = self.after(index)?.saturating_add(seconds);
+        Some(
+            self.0
+                .iter()
+                .find(|it| it.1 >= time)
+                .map_or(u64::MAX, |it| it.0),
+        )
+    }
+
     pub fn at(&self, index: u64) -> Option<i64> {
         let before = self.0[..self.0.partition_point(|it| it.0 < index)].last();
         match (before.map(|it| it.1), self.after(index)) {

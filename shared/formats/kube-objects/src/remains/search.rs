@@ -19,6 +19,8 @@ type Failure = Box<dyn Error + Send + Sync>;
 
 /// A wide selection also matches what still exists. Its pages are read again once the deleted keys are known.
 const MAX_EARLY_BYTES: usize = 48 << 20;
+/// An API server gives a request up after this time.
+const REQUEST_SECONDS: i64 = 60;
 const MAX_LIVES: usize = 4;
 /// The last versions of an object reach back to before its deletion began. A namespace can take many.
 const MAX_VERSIONS: usize = 16;
@@ -96,7 +98,7 @@ impl Remains {
         is_tracked: impl Fn(&[u8]) -> bool,
     ) -> Result<(DeletionLog, Clock), Failure> {
         let (mut clock, leases) = (Clock::default(), format!("{prefix}/leases/kube-system/"));
-        let log = DeletionLog::read(database, segments, is_tracked, |index, key, value| {
+        let mut log = DeletionLog::read(database, segments, is_tracked, |index, key, value| {
             if key.starts_with(leases.as_bytes()) {
                 clock.see_lease(index, value);
             }
@@ -107,6 +109,12 @@ impl Remains {
             revision: log.first_revision(),
             time: clock.after(*entries.start()),
         });
+        if let Some(index) = self
+            .log
+            .and_then(|it| clock.index_after(it.first_index, REQUEST_SECONDS))
+        {
+            log.settle_at(index);
+        }
         if log.follows_gap {
             self.limits
                 .push("the log has a gap, and only the entries after it were searched".to_owned());
