@@ -42,6 +42,19 @@ fn preflight_guards_a_reboot(operator: &Operator) {
     operator.replace("restart n2 --ssh n1 --yes", 0, &[]);
     operator.wait_until_active();
     preflight(0, "would start");
+
+    operator.shell(1, r#"mkdir -p /var/lib/own/v1 /var/lib/own/v2; cd /var/lib/own; ln -s v1 current
+        echo 'plugins: [{name: EventRateLimit, path: rate.yaml}]' | tee v2/admission.yaml >v1/admission.yaml
+        sed -i '1i apiVersion: apiserver.config.k8s.io/v1\nkind: AdmissionConfiguration' v?/admission.yaml; touch v1/rate.yaml v2/rate.yaml
+        echo 'kube-apiserver-arg: [admission-control-config-file=/var/lib/own/current/admission.yaml]' >>/etc/rancher/k3s/config.yaml"#);
+    operator.replace("restart n2 --ssh n1 --yes", 0, &[]);
+    operator.wait_until_active();
+    preflight(0, "would start");
+    operator.shell(1, "ln -sfn v2 /var/lib/own/current");
+    preflight(1, "/var/lib/own\" has changed");
+    operator.shell(1, "mv /var/lib/own/v2/rate.yaml /var/lib/own/v2/old");
+    preflight(1, "rate.yaml\" cannot be read");
+    operator.shell(1, "touch /var/lib/own/v2/rate.yaml");
 }
 
 fn a_stopped_server_is_started(operator: &Operator) {
@@ -76,6 +89,31 @@ fn the_wiped_first_server_rejoins(operator: &Operator) {
             .unwrap(),
     );
     operator.wait_until_active();
+}
+
+/// Once the others have gone on without it, the wiped server can hang instead.
+#[test]
+fn k3s_rejoins_long_after_a_wipe() {
+    let operator = &Operator::new("k3s-wiped", [K3s; 3]);
+    operator.shell(0, "systemctl stop k3s; rm -r /var/lib/rancher/k3s/server/db; sleep 15; systemctl start --no-block k3s; sleep 15");
+    let report = operator.health();
+    println!("{:#}", report["findings"][0]);
+    assert!(
+        report["findings"][0].to_string().contains("was wiped")
+            || ids(&report)[0] == "split-cluster"
+    );
+    let output = Output::of(&mut operator.command(REPLACE, "repair --ssh n1 --yes"));
+    println!("{}", output.text());
+    if output.code != Some(0) {
+        run_printed(
+            operator,
+            printed_commands(&output.text())
+                .find(|it| it.contains("--keep"))
+                .unwrap(),
+        );
+    }
+    operator.wait_until_active();
+    assert_eq!(operator.health()["quorum"]["healthy_voters"], 3);
 }
 
 fn a_lost_quorum_is_repaired(operator: &Operator) {

@@ -79,12 +79,26 @@ fn save_old_cluster(style: Style, backup: &Path) {
     assert_lacks(&forecast, "does not fit");
 }
 
+fn reset_command(steps: &str) -> String {
+    let joined = steps.replace("&&\n", "&&");
+    let mut commands = lab::printed_commands(&joined);
+    commands
+        .find(|it| it.contains("--cluster-reset"))
+        .unwrap()
+        .to_owned()
+}
+
+/// Stands for a kill after the certificates were replaced, by leaving out the last part of the command.
+fn kill_the_reset(operator: &Operator, steps: &str) {
+    operator.shell(
+        node_of_step(operator, steps).unwrap(),
+        reset_command(steps).rsplit_once("&&").unwrap().0,
+    );
+}
+
 /// Runs the printed command while `server/token` is wrong, so that it fails after it has restored the database.
 fn crash_the_reset(operator: &Operator, steps: &str) {
-    let joined = steps.replace("&&\n", "&&");
-    let command = lab::printed_commands(&joined)
-        .find(|it| it.contains("--cluster-reset"))
-        .unwrap();
+    let command = reset_command(steps);
     let token = format!("{}/token", server_directory(operator));
     let node = node_of_step(operator, steps).unwrap();
     let output = operator.shell(node, &format!("echo wrong >{token}; ! ({command}) 2>&1"));
@@ -134,17 +148,19 @@ fn restore_onto_new_servers(style: Style) {
     assert_eq!(state(), before);
 
     let prepare = || operator.expect(REPLACE, &restore, REFUSED, &["must now restore it"]);
-    crash_the_reset(operator, &prepare());
-    operator.replace(
-        "rollback --yes",
-        0,
-        &["rolled back", "Put this cluster's own token back"],
-    );
-    change_token(operator, OLD_TOKEN, Style::TOKEN);
-    operator.wait_until_active();
-    assert_contains(&etcdctl(operator, 0, "get /cluster"), "new");
+    for fail in [crash_the_reset, kill_the_reset] {
+        fail(operator, &prepare());
+        operator.replace(
+            "rollback --yes",
+            0,
+            &["rolled back", "Put this cluster's own token back"],
+        );
+        change_token(operator, OLD_TOKEN, Style::TOKEN);
+        operator.wait_until_active();
+        assert_contains(&etcdctl(operator, 0, "get /cluster"), "new");
+        change_token(operator, Style::TOKEN, OLD_TOKEN);
+    }
 
-    change_token(operator, Style::TOKEN, OLD_TOKEN);
     let steps = prepare();
     // The reset must not open this database.
     let damage = format!("yes | head -c 1M >{}/member/snap/db", style.data_dir());

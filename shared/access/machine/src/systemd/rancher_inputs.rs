@@ -2,6 +2,8 @@
 
 //! What an RKE2 or k3s server reads when it starts: its token, and its files.
 
+use std::collections::BTreeSet;
+
 use super::{RancherServer, SettingSource};
 use crate::Machine;
 
@@ -29,6 +31,8 @@ const OWN_DIRECTORIES: [&str; 4] = [
     "server/tls/etcd",
     "agent/etc/containerd",
 ];
+
+const MAX_NAMED_FILES: usize = 64;
 
 impl RancherServer {
     /// The token with which the unit starts.
@@ -105,20 +109,11 @@ impl RancherServer {
     }
 
     pub async fn inputs(&self, machine: &dyn Machine) -> Vec<Input> {
-        let parent = |path: &str| path.rsplit_once('/').map_or("", |it| it.0).to_owned();
         let list = async |directory: &str| {
             let names = machine.list(directory).await.unwrap_or_default();
             Vec::from_iter(names.iter().map(|name| format!("{directory}/{name}")))
         };
         let mut inputs = vec![Input::Required(self.binary.clone())];
-        // A link can be pointed at an older file.
-        if machine
-            .real_path(&self.binary)
-            .await
-            .is_ok_and(|it| it != self.binary)
-        {
-            inputs.push(Input::Optional(parent(&self.binary)));
-        }
         let program = self.program();
         let mut optional = [self.unit_files.clone(), list(&self.drop_in_directory).await].concat();
         optional.extend([
@@ -127,8 +122,20 @@ impl RancherServer {
             format!("/etc/rancher/{program}/registries.yaml"),
         ]);
         inputs.extend(optional.into_iter().map(Input::Optional));
-        inputs.extend(self.named_files());
-        let mut own = vec![parent(&self.config_file), self.data_path("server/token")];
+        let named = self.named_files();
+        let nested = files_named_in(machine, &named).await;
+        inputs.extend(named.into_iter().chain(nested));
+        // A link can be pointed at an older file, which changes only the directory that has the link.
+        let mut with_links = BTreeSet::new();
+        for Input::Required(path) | Input::Optional(path) | Input::Own(path) in &inputs {
+            with_links.extend(directories_with_links(machine, path).await);
+        }
+        inputs.extend(with_links.into_iter().map(Input::Optional));
+        let mut own = vec![
+            parent(&self.config_file),
+            self.data_path("server/token"),
+            self.data_path("server/db/etcd/name"),
+        ];
         for directory in OWN_DIRECTORIES.map(|it| self.data_path(it)) {
             own.extend(list(&directory).await);
             own.push(directory);
@@ -162,6 +169,79 @@ impl RancherServer {
         }
         files
     }
+}
+
+fn parent(path: &str) -> String {
+    path.rsplit_once('/').map_or("", |it| it.0).to_owned()
+}
+
+async fn directories_with_links(machine: &dyn Machine, path: &str) -> Vec<String> {
+    let (mut found, mut path) = (Vec::new(), path.to_owned());
+    while let Ok(real) = machine.real_path(&path).await
+        && real != path
+        && let Some((directory, name)) = path.rsplit_once('/')
+    {
+        let directory = if directory.is_empty() { "/" } else { directory };
+        let real_directory = machine.real_path(directory).await.unwrap_or_default();
+        if real != format!("{}/{name}", real_directory.trim_end_matches('/')) {
+            found.push(directory.to_owned());
+        }
+        path = directory.to_owned();
+    }
+    found
+}
+
+/// The files that these name in turn, as an admission configuration names a plugin's, and that a kubeconfig.
+async fn files_named_in(machine: &dyn Machine, inputs: &[Input]) -> Vec<Input> {
+    let mut paths = Vec::new();
+    for input in inputs {
+        if let Input::Required(path) = input {
+            paths.push(path.clone());
+        }
+    }
+    let (given, mut next) = (paths.len(), 0);
+    while let Some(file) = paths.get(next).filter(|_| next < MAX_NAMED_FILES).cloned() {
+        let text = machine.read_text(&file).await.unwrap_or_default();
+        for path in paths_in(&text) {
+            let path = if path.starts_with('/') {
+                path.to_owned()
+            } else {
+                format!("{}/{path}", parent(&file))
+            };
+            if !paths.contains(&path) {
+                paths.push(path);
+            }
+        }
+        next += 1;
+    }
+    paths.drain(given..).map(Input::Required).collect()
+}
+
+/// The values of the fields that name a file, in YAML or JSON.
+fn paths_in(text: &str) -> impl Iterator<Item = &str> {
+    let lines = text.lines().filter_map(|it| it.split('#').next());
+    lines
+        .flat_map(|it| it.split(['{', '}', ',']))
+        .filter_map(|field| {
+            let (name, value) = field.split_once(':')?;
+            let [name, value] = [name, value]
+                .map(|it| it.trim().trim_start_matches("- ").trim_matches(['"', '\'']));
+            let is_file = name.ends_with("File")
+                || [
+                    "path",
+                    "certificate-authority",
+                    "client-certificate",
+                    "client-key",
+                ]
+                .contains(&name);
+            (is_file && !value.is_empty()).then_some(value)
+        })
+}
+
+#[test]
+fn a_configuration_can_name_further_files() {
+    let text = "plugins:\n- path: rate.yaml # limits\n- {kubeConfigFile: \"/etc/hook\"}\n# path: /old\nclient-key-data: secret\nnonResourceURLs: [/version]";
+    assert_eq!(Vec::from_iter(paths_in(text)), ["rate.yaml", "/etc/hook"]);
 }
 
 #[test]

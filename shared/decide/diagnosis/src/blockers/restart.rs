@@ -81,6 +81,8 @@ impl ClusterView<'_> {
         let takes_part = self.responding_members().any(|peer| {
             peer.leader() == Some(member.id()) || peer.observed.reports_connection_to(member.id())
         });
+        // Its peers connect to its old id, but it has accepted no entry from them.
+        let is_wiped = safety.hazard() == Some(Hazard::NewLog);
         let (id, why) = if self.duplicated_peer(member).is_some() {
             return None;
         } else if member.health.is_healthy() {
@@ -93,7 +95,7 @@ impl ClusterView<'_> {
                 "its data was deleted or moved, and only its process still has it",
             )
         // A crash loop connects to its peers for a moment at each start.
-        } else if may_run && takes_part && !(is_failing && is_spare) {
+        } else if may_run && takes_part && !((is_failing || is_wiped) && is_spare) {
             (
                 TargetHealthy,
                 "the other members report that it takes part in the cluster",

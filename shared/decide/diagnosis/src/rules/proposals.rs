@@ -90,6 +90,14 @@ fn proposals_of(view: &ClusterView<'_>, position: usize, finding: &mut Finding) 
                 },
             );
         }
+        // These symptoms have other causes too, but here the files show which one it is.
+        if hazard == Hazard::NewLog
+            && ["member-no-answer", "member-not-found"].contains(&finding.id.as_str())
+            && let Some(replacement) = proposal.replacement.take()
+        {
+            finding.cause = "its data was wiped or restored, and it has started under its old id with a new log".to_owned();
+            proposal.remedy = replacement;
+        }
     }
 
     let access = storage::unreported_ownership(view, member, finding).map(|repair| {

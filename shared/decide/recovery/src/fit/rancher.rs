@@ -60,7 +60,7 @@ impl Token {
             Some(token) if !token.opens(&backup.bootstrap_keys) => (
                 format!("the token in {place} is not the one that the data was written with"),
                 format!(
-                    "Put the old cluster's token in {place}, and do not restart the server. The old servers have it in `server/token`. Keep the present token, because a rollback needs it."
+                    "Put the old cluster's token in {place}, and do not restart the server. After editing a unit, run `systemctl daemon-reload`. The old servers have it in `server/token`. Keep the present token, because a rollback needs it."
                 ),
             ),
             Some(token)

@@ -20,6 +20,8 @@ use crate::recover::record::PreparedRestore;
 
 /// The printed command renames the snapshot to this, so that it cannot discard writes by running twice.
 pub(super) const USED_SNAPSHOT: &str = "snapshot-used.db";
+/// It exists while that command runs, and stays if it was killed.
+pub(super) const RESET_MARK: &str = "resetting";
 
 impl Member {
     /// Whether its `server` setting cannot be overridden, so that the server which it names must join first.
@@ -240,9 +242,12 @@ impl Recovery {
             &workspace.scratch_path(UPLOADED_SNAPSHOT),
             &file,
         ])];
+        let mark = workspace.scratch_path(RESET_MARK);
+        commands.push(join(["touch", &mark]));
         commands.extend(clearance.map(|_| join(["mv", "-T", &data, &kept])));
         commands.push(join(["mkdir", "-p", &data]));
         commands.push(join(reset.words.iter().chain(&flags).map(String::as_str)));
+        commands.push(join(["rm", &mark]));
         let omitted = match reset.omitted.join(", ").as_str() {
             "" => String::new(),
             names => format!(" The command omits {names}, which can hold credentials."),

@@ -4,7 +4,8 @@
 //!
 //! The restored database does not show that, because it is in place before the part that can fail: the server then
 //! decrypts its CAs and keys, copies `server/tls` to `server/tls-TIME`, and replaces its files (k3s
-//! `pkg/cluster/bootstrap.go`). Nor does the exit code, which is 0 after an interruption.
+//! `pkg/cluster/bootstrap.go`). Nor does the exit code, which is 0 after an interruption. So the printed command also
+//! keeps a mark until the reset has exited.
 
 use base::error::ShownError;
 use engine::journal::Event;
@@ -12,7 +13,7 @@ use engine::{Failure, refuse, stamp};
 use jiff::Timestamp;
 use planner::{Refusal, RefusalId};
 
-use super::rancher::USED_SNAPSHOT;
+use super::rancher::{RESET_MARK, USED_SNAPSHOT};
 use crate::recover::Recovery;
 
 impl Recovery {
@@ -82,20 +83,33 @@ impl Recovery {
         // RKE2 leaves the reset's etcd running.
         node.manager.stop().await?;
         let now = stamp(Timestamp::now());
-        // The reset has written the backup's token there. A start takes a missing file from the datastore.
-        let passwords = server.data_path("server/cred/passwd");
+        let set_aside = async |path: &str| {
+            workspace
+                .run_helper(&["rename", path, &format!("{path}.before-{now}")])
+                .await
+        };
+        // The reset can have written the backup's files there. A start takes a missing file from the datastore.
         let uploaded = workspace
             .metadata(&workspace.scratch_path(USED_SNAPSHOT))
-            .await?;
-        if workspace
-            .metadata(&passwords)
             .await?
-            .zip(uploaded)
-            .is_some_and(|(it, file)| it.modified() > file.modified())
-        {
-            workspace
-                .run_helper(&["rename", &passwords, &format!("{passwords}.before-{now}")])
-                .await?;
+            .map(|it| it.modified());
+        for name in ["passwd", "ipsec.psk", "encryption-config.json"] {
+            let path = server.data_path(&format!("server/cred/{name}"));
+            if workspace
+                .metadata(&path)
+                .await?
+                .zip(uploaded)
+                .is_some_and(|(it, uploaded)| it.changed() > uploaded)
+            {
+                set_aside(&path).await?;
+            }
+        }
+        if let Some(copy) = self.copy_of_certificates().await? {
+            let own = server.data_path("server/tls");
+            if workspace.metadata(&own).await?.is_some() {
+                set_aside(&own).await?;
+            }
+            workspace.run_helper(&["rename", &copy, &own]).await?;
         }
         if workspace.metadata(&data).await?.is_some() {
             let failed = format!("{data}-old-{}-failed", Timestamp::now().as_second());
@@ -107,30 +121,55 @@ impl Recovery {
         if let Some((path, _)) = old {
             workspace.run_helper(&["rename", &path, &data]).await?;
         }
+        let mark = workspace.scratch_path(RESET_MARK);
+        if workspace.metadata(&mark).await?.is_some() {
+            set_aside(&mark).await?;
+        }
         Ok(true)
     }
 
-    async fn has_reset_finished(&self) -> Result<bool, Failure> {
-        let first = self.first_member();
-        let (Some(server), (_, workspace)) = (&first.server, first.node_and_workspace()?) else {
-            return Ok(false);
-        };
-        // The reset renames the member once it has restored the database.
+    /// When the reset renamed the member, which it does once it has restored the database.
+    async fn restored_at(&self) -> Result<Option<i64>, Failure> {
+        let (_, workspace) = self.first_member().node_and_workspace()?;
         let name = workspace
             .metadata(&format!("{}/name", workspace.paths.member_dir()))
             .await?;
-        let Some(restored) = name.map(|it| it.modified().as_second()) else {
-            return Ok(false);
+        Ok(name.map(|it| it.modified().as_second()))
+    }
+
+    /// The directory in which the reset has kept the server's own certificates.
+    async fn copy_of_certificates(&self) -> Result<Option<String>, Failure> {
+        let first = self.first_member();
+        let (Some(server), Some(restored), (_, workspace)) = (
+            &first.server,
+            self.restored_at().await?,
+            first.node_and_workspace()?,
+        ) else {
+            return Ok(None);
         };
-        if workspace.log_modified().await?.is_none() {
-            return Ok(false);
-        }
         let names = workspace.machine.list(&server.data_path("server")).await;
         let names = names.map_err(|error| workspace.error("list the server's files", error))?;
-        let mut copies = names
+        let times = names
             .iter()
             .filter_map(|it| it.strip_prefix("tls-")?.parse::<i64>().ok());
-        if copies.any(|time| time >= restored) {
+        Ok(times
+            .filter(|it| *it >= restored)
+            .min()
+            .map(|it| server.data_path(&format!("server/tls-{it}"))))
+    }
+
+    async fn has_reset_finished(&self) -> Result<bool, Failure> {
+        let (_, workspace) = self.first_member().node_and_workspace()?;
+        if self.restored_at().await?.is_none()
+            || workspace.log_modified().await?.is_none()
+            || workspace
+                .metadata(&workspace.scratch_path(RESET_MARK))
+                .await?
+                .is_some()
+        {
+            return Ok(false);
+        }
+        if self.copy_of_certificates().await?.is_some() {
             return Ok(true);
         }
         // If the data has no CAs and keys, there is no such copy.

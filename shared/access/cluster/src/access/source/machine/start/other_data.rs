@@ -42,7 +42,12 @@ separate_log() { [ -d "$1" ] && ! [ "$1" -ef "$log" ] && set -- "$1" "$1"/*.wal 
 } | sort -u"#;
 
 /// Parts of the names under which this tool, RKE2 and k3s set data aside on purpose.
-const SET_ASIDE: [&str; 3] = [".before-", "/.kubectl-etcd", "/server/db/etcd-"];
+const SET_ASIDE: [&str; 4] = [
+    ".before-",
+    "/.kubectl-etcd",
+    "/server/db/etcd-",
+    "/server/db/tmp-etcd",
+];
 const MAX_DIRECTORIES: usize = 16;
 
 #[derive(Debug, Default, PartialEq, Eq)]
