@@ -200,6 +200,7 @@ fn what_is_older_than_the_log(site: &Site) {
     let command = "cm/settings -n shop --ssh n1 --yes";
     undelete(site, command, 3, &["known only by name"]);
 
+    fs::create_dir_all(site.user.file(SNAPSHOTS)).unwrap();
     let add_backup =
         |name: &str| fs::copy(site.user.file(name), site.user.file(SNAPSHOTS).join(name)).unwrap();
     add_backup("backup.db");
