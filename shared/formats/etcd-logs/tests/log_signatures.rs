@@ -190,7 +190,7 @@ fn every_text_has_a_line_in_each_of_its_formats_and_every_signature_a_near_miss(
             let complete = match text.kind {
                 TextKind::Capnslog => has_any_format(&["capnslog"]),
                 TextKind::ZapMsg => has_any_format(&["zap-json"]),
-                TextKind::Plain => has_any_format(&["go-panic", "plain"]),
+                TextKind::Plain => has_any_format(&["go-panic", "plain", "logrus"]),
                 // "Killed" and the lines of a crash stand on their own.
                 TextKind::Any | TextKind::Os => {
                     // A text that was added in 3.6 also needs a zap sample.

@@ -169,7 +169,8 @@ async fn the_reset_command_has_the_settings_of_the_unit_without_credentials() {
     assert_eq!(
         reset.words.join(" "),
         "env K3S_NODE_NAME=a /bin/k3s server --cluster-reset --server= --cluster-init=true \
-         --data-dir=/data --secrets-encryption=true --etcd-arg=--quota-backend-bytes=1"
+         --data-dir=/data --secrets-encryption=true --etcd-arg=--quota-backend-bytes=1 \
+         --token-file=/data/server/token"
     );
     assert_eq!(reset.omitted, ["--etcd-s3-secret-key", "--etcd-s3-proxy"]);
 }

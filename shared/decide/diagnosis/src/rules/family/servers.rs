@@ -70,9 +70,9 @@ fn talos_finding(view: &ClusterView<'_>) -> Finding {
         planner::Command::read(Plugin::Health.line("logs etcd-status.txt etcd.log")),
     ];
     let cause = "the API server responds, but etcd's certificates are only on the machines";
-    NEEDS_TALOSCTL
-        .finding(Subject::Access, cause)
-        .with_commands(commands)
+    let mut finding = NEEDS_TALOSCTL.finding(Subject::Access, cause);
+    finding.remedy.caveat = planner::evidence::caveat("", &commands);
+    finding.with_commands(commands)
 }
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
