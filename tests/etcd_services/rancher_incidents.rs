@@ -71,49 +71,38 @@ fn a_stopped_server_is_started(operator: &Operator) {
     operator.wait_until_active();
 }
 
-/// Without data and without `server`, it creates a cluster that has the ids of the old one.
-fn the_wiped_first_server_rejoins(operator: &Operator) {
+/// Without data and without `server`, it creates a cluster that has the ids of the old one. It hangs instead if the
+/// old leader reaches it before it has elected itself.
+fn the_wiped_first_server_rejoins(operator: &Operator, seconds_down: u32) {
+    // A leader that is elected after the wipe would send it the whole log, so it first gives up the leadership.
+    operator.shell(0, "systemctl restart k3s");
+    operator.wait_until_active();
     operator.shell(
         0,
-        "systemctl stop k3s; rm -r /var/lib/rancher/k3s/server/db; systemctl start --no-block k3s",
+        &format!("systemctl stop k3s; rm -r /var/lib/rancher/k3s/server/db; sleep {seconds_down}; systemctl start --no-block k3s"),
     );
-    report_with(operator, "split-cluster");
-    let question = Output::of(&mut operator.command(REPLACE, "repair --ssh n2 --yes")).text();
-    println!("{question}");
-    assert_lacks(&question, "data-in-use");
-    // The first choice keeps the data of the running cluster.
-    run_printed(
-        operator,
-        printed_commands(&question)
-            .find(|it| it.contains("--keep"))
-            .unwrap(),
-    );
-    operator.wait_until_active();
-}
-
-/// Once the others have gone on without it, the wiped server can hang instead.
-#[test]
-fn k3s_rejoins_long_after_a_wipe() {
-    let operator = &Operator::new("k3s-wiped", [K3s; 3]);
-    operator.shell(0, "systemctl stop k3s; rm -r /var/lib/rancher/k3s/server/db; sleep 15; systemctl start --no-block k3s; sleep 15");
-    let report = operator.health();
-    println!("{:#}", report["findings"][0]);
-    assert!(
-        report["findings"][0].to_string().contains("was wiped")
-            || ids(&report)[0] == "split-cluster"
-    );
-    let output = Output::of(&mut operator.command(REPLACE, "repair --ssh n1 --yes"));
-    println!("{}", output.text());
+    lab::within("a finding that names the wipe", Duration::from_secs(60), || {
+        let report = operator.health();
+        let is_named = ids(&report).contains(&"split-cluster")
+            || report["findings"][0].to_string().contains("was wiped");
+        lab::require(is_named, &format!("{:#}", report["findings"]))
+    });
+    let output = Output::of(&mut operator.command(REPLACE, "repair --ssh n2 --yes"));
+    let text = output.text();
+    println!("{text}");
+    assert_lacks(&text, "data-in-use");
     if output.code != Some(0) {
-        run_printed(
-            operator,
-            printed_commands(&output.text())
-                .find(|it| it.contains("--keep"))
-                .unwrap(),
-        );
+        // The first choice keeps the data of the running cluster.
+        let answer = printed_commands(&text).find(|it| it.contains("--keep"));
+        run_printed(operator, answer.unwrap());
     }
     operator.wait_until_active();
     assert_eq!(operator.health()["quorum"]["healthy_voters"], 3);
+}
+
+#[test]
+fn k3s_rejoins_long_after_a_wipe() {
+    the_wiped_first_server_rejoins(&Operator::new("k3s-wiped", [K3s; 3]), 15);
 }
 
 fn a_lost_quorum_is_repaired(operator: &Operator) {
@@ -137,7 +126,7 @@ fn k3s_loses_no_write_in_any_incident() {
     let writers =
         Writers::start(&urls, &lab.client_files(), 2, Duration::from_millis(100)).unwrap();
     a_stopped_server_is_started(operator);
-    the_wiped_first_server_rejoins(operator);
+    the_wiped_first_server_rejoins(operator, 0);
     lab.corrupt(1).unwrap();
     operator.advice();
     operator.replace("repair --ssh n1 --yes", 0, &[]);

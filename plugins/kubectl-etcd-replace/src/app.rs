@@ -62,8 +62,7 @@ pub fn command() -> Command {
 }
 
 /// Runs the program; returns its exit code.
-pub fn run() -> u8 {
-    let argv: Vec<OsString> = std::env::args_os().collect();
+pub fn run(argv: Vec<OsString>) -> u8 {
     if let Some(words) = cli::completion::requested_words(&argv) {
         let text = cli::completion::complete(completion::command(App::command(), &words), &words);
         Printer::new(/* quiet */ true, /* plain */ true).raw_data(&text);

@@ -85,9 +85,7 @@ pub fn run(command: Command, printer: Printer) -> Result<u8, ShownError> {
         }
         _ => {}
     }
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
+    let runtime = machine::runtime()
         .map_err(|error| ShownError::failed("cannot start").caused_by(error))?;
     runtime.block_on(async {
         let result = match command {

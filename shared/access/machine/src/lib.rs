@@ -17,6 +17,7 @@ mod remote;
 #[path = "../../../on-node/inspector/program/src/requests.rs"]
 pub mod requests;
 pub mod ssh;
+mod stand_in;
 pub mod systemd;
 #[cfg(test)]
 #[cfg(target_os = "linux")]
@@ -32,6 +33,7 @@ pub use local::LocalMachine;
 use node_helper::HelperSource;
 pub use read_plan::ReadPlan;
 pub use remote::{RemoteMachine, SLOW_ROUND_TRIP, connect_to_agent};
+pub use stand_in::{StandIn, install_stand_in, runtime};
 pub use version::long_version;
 
 /// Returns this machine, if it runs Linux and can therefore be an etcd node.

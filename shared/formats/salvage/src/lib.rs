@@ -20,7 +20,7 @@
 mod anchors;
 mod auth;
 mod base_keys;
-mod bolt;
+pub mod bolt;
 mod buckets;
 mod copies;
 mod database;

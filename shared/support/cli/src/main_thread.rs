@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Runs a plugin on a stack of a known size.
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
 use base::error::ShownError;
@@ -10,12 +11,12 @@ use crate::output::Printer;
 /// The stack that a check or an operation needs. Windows gives the main thread only one or two megabytes.
 pub const STACK_BYTES: usize = 8 << 20;
 
-/// Runs `program`, which returns its exit code.
-pub fn run_main(program: fn() -> u8) -> ExitCode {
+/// Runs `program` with the arguments of this process. It returns its exit code.
+pub fn run_main(program: fn(Vec<OsString>) -> u8) -> ExitCode {
     crate::report_panics();
     match std::thread::Builder::new()
         .stack_size(STACK_BYTES)
-        .spawn(program)
+        .spawn(move || program(std::env::args_os().collect()))
     {
         Ok(thread) => thread.join().map_or(ExitCode::FAILURE, ExitCode::from),
         Err(cause) => {

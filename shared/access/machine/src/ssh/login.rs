@@ -116,6 +116,12 @@ async fn try_log_in(
     options: SshOptions,
     give_up: Option<impl Future<Output = String>>,
 ) -> Result<RemoteMachine, LoginError> {
+    if let Some(stand_in) = crate::stand_in::installed() {
+        let stream = stand_in.log_in(&destination.host).await;
+        let (reader, writer) = tokio::io::split(stream.map_err(|it| LoginError::from_ssh(&it))?);
+        let agent = Agent::new(reader, writer);
+        return Ok(RemoteMachine::new(destination.to_string(), agent, None));
+    }
     let (ssh, mut shell) = connect(destination, options, give_up).await?;
     base::log::event(format_args!(
         "ssh login to {destination}: connected, becoming root"

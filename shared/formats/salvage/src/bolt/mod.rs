@@ -5,5 +5,5 @@
 mod read;
 mod write;
 
-pub(crate) use read::{BoltFile, BucketRecords};
-pub(crate) use write::{BoltWriter, BucketWriter};
+pub use read::{BoltFile, BucketRecords};
+pub use write::{BoltWriter, BucketWriter};

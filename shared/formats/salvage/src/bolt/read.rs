@@ -22,12 +22,12 @@ const MAX_DEPTH: usize = 32;
 const MAX_NODE_BYTES: u64 = 256 << 20;
 
 /// The keys and values of a small bucket.
-pub(crate) type BucketRecords = BTreeMap<Vec<u8>, Vec<u8>>;
+pub type BucketRecords = BTreeMap<Vec<u8>, Vec<u8>>;
 
 type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> io::Result<()>;
 
 /// A bbolt file, or a snapshot of one.
-pub(crate) struct BoltFile {
+pub struct BoltFile {
     pub source: FileSource,
     pub page_bytes: u64,
     /// The newest valid meta page.

@@ -22,14 +22,14 @@ const MIN_ELEMENTS: usize = 2;
 /// The first key of a page, and its number.
 type Child = (Vec<u8>, u64);
 
-pub(crate) struct BoltWriter<'a> {
+pub struct BoltWriter<'a> {
     out: BufWriter<&'a File>,
     next_page: u64,
     buckets: BucketRecords,
 }
 
 /// Writes one bucket. Only the current `leaf` and the first key of each written leaf stay in memory.
-pub(crate) struct BucketWriter<'w, 'a> {
+pub struct BucketWriter<'w, 'a> {
     file: &'w mut BoltWriter<'a>,
     holds_buckets: bool,
     leaf: Node,

@@ -99,7 +99,7 @@ impl Recovery {
                 .metadata(&path)
                 .await?
                 .zip(uploaded)
-                .is_some_and(|(it, uploaded)| it.changed() > uploaded)
+                .is_some_and(|(it, uploaded)| it.changed().as_second() >= uploaded.as_second())
             {
                 set_aside(&path).await?;
             }

@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+//! The simulated runner. The plugins run unchanged, over real files. Only the processes on the nodes, the network and
+//! the clock are simulated. `docs/development/incidents.md` describes its use.
+
+#![cfg(target_os = "linux")]
+#![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, clippy::exit)]
+
+mod agent;
+mod clock;
+mod etcd;
+mod helper;
+mod node;
+mod port;
+mod programs;
+mod search;
+mod site;
+mod streams;
+mod workstation;
+mod world;
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::Parser;
+use incidents::script::Script;
+use incidents::simulated::IMPOSSIBLE;
+use incidents::{Fault, Incident, generator};
+
+/// Play incidents on a simulated etcd cluster
+#[derive(Parser)]
+enum Command {
+    /// Play a script, and print its transcript
+    Play { script: PathBuf },
+    /// Print the script that a seed generates
+    Generate { seed: u64 },
+    /// Play the generated incidents of a range of seeds, and print a short script for each kind of violation
+    Search { first: u64, last: u64 },
+}
+
+fn main() -> ExitCode {
+    let fault = match Command::parse() {
+        Command::Search { first, last } => return search::run(first..=last),
+        Command::Generate { seed } => {
+            print!("{}", generator::incident(seed));
+            return ExitCode::SUCCESS;
+        }
+        Command::Play { script } => match play(&script) {
+            Ok(()) => return ExitCode::SUCCESS,
+            Err(fault) => fault,
+        },
+    };
+    let (code, text) = match fault {
+        Fault::Impossible(text) => (IMPOSSIBLE, text),
+        Fault::Violation(text) => (1, text),
+    };
+    eprintln!("{text}");
+    ExitCode::from(code)
+}
+
+fn play(path: &Path) -> Result<(), Fault> {
+    let text = std::fs::read_to_string(path).map_err(|error| Fault::Impossible(format!("{}: {error}", path.display())))?;
+    let script: Script = text.parse().map_err(Fault::Impossible)?;
+    // The plugins sync every file, which costs nothing in memory. They also want room for a snapshot.
+    let has_room = rustix::fs::statvfs("/dev/shm").is_ok_and(|it| it.f_bavail * it.f_frsize > 1 << 30);
+    let parent = if has_room { "/dev/shm".into() } else { std::env::temp_dir() };
+    let directory = tempfile::Builder::new().prefix("incident-").tempdir_in(parent.canonicalize().unwrap()).unwrap();
+    // A runtime would hide the panic of a task.
+    let leftovers = directory.path().to_owned();
+    std::panic::set_hook(Box::new(move |panic| {
+        streams::release();
+        eprintln!("{}\nat {}", panic.payload_as_str().unwrap_or_default(), panic.location().unwrap());
+        let _ = std::fs::remove_dir_all(&leftovers);
+        std::process::exit(1);
+    }));
+    clock::begin();
+    workstation::install(&directory.path().join("home"));
+    // The leader differs between set-ups, but stays the same while a script is shrunk.
+    let seed = crc32c::crc32c(script.cluster.to_string().as_bytes());
+    let site = site::Simulated::start(directory.path(), script.cluster, seed.into());
+    Incident::new(site, script.cluster).play_to_end(&script)
+}

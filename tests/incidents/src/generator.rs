@@ -1,0 +1,186 @@
+// SPDX-License-Identifier: Apache-2.0
+//! Makes up an incident: a set-up, a past, a failure, the operator's mistakes, and perhaps a second failure or a kill
+//! during the repair.
+
+use fastrand::Rng;
+
+use crate::script::{Cluster, Node, Origin, Release, Script};
+
+const REPAIR: &str = "$ kubectl etcd-replace repair --yes";
+const REPLACEMENT_STEPS: [&str; 7] =
+    ["save", "stop", "remove", "set-aside", "add", "recreate", "wait"];
+const RECOVERY_STEPS: [&str; 4] = ["swap", "start", "verify", "add"];
+
+struct Generator {
+    random: Rng,
+    lines: Vec<String>,
+    /// In a random order.
+    nodes: Vec<Node>,
+}
+
+pub fn incident(seed: u64) -> Script {
+    let mut random = Rng::with_seed(seed);
+    let cluster = Cluster {
+        size: if random.u8(..6) == 0 { 5 } else { 3 },
+        release: random.choice(Release::ALL).unwrap(),
+        origin: if random.u8(..4) == 0 { Origin::Grown } else { Origin::Founded },
+        snapshot_count: (random.u8(..3) == 0).then_some(10),
+    };
+    let mut nodes = Vec::from_iter(cluster.nodes());
+    random.shuffle(&mut nodes);
+    let lines = vec![cluster.to_string()];
+    let mut generator = Generator { random, lines, nodes };
+    generator.past();
+    generator.failure();
+    generator.sometimes(3, "writer");
+    generator.sometimes(6, "$ kubectl etcd-replace recover --yes");
+    let choice = generator.pick(["A", "B", "C"]);
+    generator.add(format!("follow {choice}"));
+    generator.lines.join("\n").parse().unwrap()
+}
+
+fn names(nodes: &[Node]) -> String {
+    Vec::from_iter(nodes.iter().map(Node::to_string)).join(" ")
+}
+
+impl Generator {
+    fn add(&mut self, lines: impl Into<String>) {
+        self.lines.push(lines.into());
+    }
+
+    fn sometimes(&mut self, one_in: u8, lines: impl Into<String>) {
+        if self.random.u8(..one_in) == 0 {
+            self.add(lines);
+        }
+    }
+
+    fn pick<T, const N: usize>(&mut self, items: [T; N]) -> T {
+        self.random.choice(items).unwrap()
+    }
+
+    fn put(&mut self) {
+        let count = self.random.usize(5..15);
+        self.add(format!("put {count}"));
+    }
+
+    fn past(&mut self) {
+        let (first, majority) = (self.nodes[0], names(self.majority()));
+        self.put();
+        match self.random.u8(..16) {
+            0 => self.add(format!("kill {first}\ncorrupt {first}\nfollow")),
+            1 => self.add(format!("kill {majority}\ncorrupt {majority}\nfollow")),
+            2 => self.add("backup\n$ kubectl etcd-replace recover --overwrite --snapshot backup.db --yes"),
+            3 | 4 => self.add(format!("rejoin {first}")),
+            _ => {}
+        }
+        self.add("backup");
+        self.put();
+        self.sometimes(4, "compact\nput 3");
+        self.sometimes(6, "list-alarms\nput 3");
+    }
+
+    fn majority(&self) -> &[Node] {
+        &self.nodes[..=self.nodes.len() / 2]
+    }
+
+    fn files(&mut self) -> &'static str {
+        self.pick(["", " log", " db"])
+    }
+
+    fn damage(&mut self, node: Node) -> String {
+        let line = self.pick(["corrupt N", "zero-pages N", "wipe N log", "wipe N db", "damage-log N"]);
+        line.replace('N', &node.to_string())
+    }
+
+    fn mistake(&mut self, node: Node, peer: Node) -> String {
+        let (files, damage) = (self.files(), self.damage(node));
+        self.pick([
+            format!("go-back {node}{files}"),
+            format!("wipe {node}"),
+            format!("rename {node}{files}"),
+            format!("copy {peer} {node}{files}"),
+            format!("restore {node}"),
+            format!("restore-alone {node}"),
+            format!("run-alone {node}"),
+            damage,
+        ])
+    }
+
+    fn failure(&mut self) {
+        let (a, b, last) = (self.nodes[0], self.nodes[1], self.nodes[self.nodes.len() - 1]);
+        let (majority, all) = (self.majority().to_vec(), names(&self.nodes));
+        let (files, halt) = (self.files(), self.pick(["kill", "stop"]));
+        match self.random.u8(..18) {
+            // One member fails, and the others go on.
+            0..4 => {
+                self.add(format!("{halt} {a}"));
+                self.sometimes(5, format!("remove {a}"));
+                self.sometimes(3, format!("keep-copy {a}{files}"));
+                let mistake = self.mistake(a, b);
+                self.add(mistake);
+                self.put();
+                self.sometimes(3, "compact");
+                self.sometimes(3, format!("start {a}"));
+            }
+            // The majority goes back to older data, and may take writes.
+            4..7 => {
+                let verb = self.pick(["go-back", "restore"]);
+                self.add(format!("crash\n{verb} {}", names(&majority)));
+                let damage = self.damage(last);
+                let fault = self.pick([damage, format!("go-back {last} log"), String::new()]);
+                self.add(fault);
+                if self.random.u8(..4) > 0 {
+                    self.add(format!("start {}", names(&majority)));
+                    self.put();
+                    self.sometimes(3, "compact");
+                }
+            }
+            // All members stop, and a minority keeps its files.
+            7..10 => {
+                let mistake = self.mistake(a, last);
+                self.add(format!("crash\n{mistake}"));
+                for node in &majority[1..] {
+                    let damage = self.damage(*node);
+                    self.add(damage);
+                }
+                self.sometimes(2, format!("start {b} {last}"));
+            }
+            // One member falls behind, one is wiped, and the operator has handled the files of another.
+            10..12 => {
+                self.add(format!("kill {a}"));
+                self.put();
+                let verb = self.pick(["rename", "keep-copy"]);
+                self.add(format!("kill {all}\nwipe {b}\n{verb} {last}{files}"));
+                let damage = self.damage(last);
+                self.sometimes(2, damage);
+            }
+            // The recovery that most guides teach.
+            12 => {
+                self.add(format!("crash\nforce {a}"));
+                self.sometimes(2, "put 5");
+                self.sometimes(2, format!("wipe {}", names(&self.nodes[1..])));
+            }
+            // A machine is lost or cut off.
+            13 => {
+                let verb = self.pick(["destroy", "disconnect", "freeze"]);
+                self.add(format!("{verb} {a}"));
+                self.put();
+                let damage = self.damage(b);
+                self.sometimes(2, format!("kill {b}\n{damage}"));
+            }
+            14 => {
+                let (step, majority) = (self.pick(RECOVERY_STEPS), names(&majority));
+                self.add(format!("crash\ncorrupt {majority}\nuntil {step} {REPAIR}"));
+                self.sometimes(3, format!("kill {last}"));
+                self.add("interrupt");
+            }
+            _ => {
+                let step = self.pick(REPLACEMENT_STEPS);
+                self.add(format!("kill {a}\ncorrupt {a}\nput 3\nuntil {step} {REPAIR}"));
+                let second = self.pick([format!("kill {b}"), format!("kill {b}\ncorrupt {b}"), String::new()]);
+                let end = self.pick(["continue", "interrupt", "interrupt"]);
+                self.add(format!("{second}\n{end}"));
+            }
+        }
+    }
+}

@@ -1,0 +1,20 @@
+// SPDX-License-Identifier: Apache-2.0
+//! Plays the script of an incident on a [`Site`], and checks the result without any of the product's code.
+//!
+//! The binary of this package has the simulated site, and `tests/etcd_incidents` has the real one.
+
+#![allow(clippy::unwrap_used, clippy::print_stdout)]
+
+mod checks;
+mod events;
+mod files;
+pub mod generator;
+pub mod ledger;
+mod operator;
+mod play;
+mod screen;
+pub mod script;
+pub mod simulated;
+pub mod site;
+
+pub use play::{Fault, Incident, outline};

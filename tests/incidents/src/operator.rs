@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: Apache-2.0
+//! Runs commands, and follows the advice that they print.
+
+use crate::play::{Fault, Incident, SETTLE_TIME, ensure};
+use crate::screen;
+use crate::script::Step;
+use crate::site::{Output, Site, runs};
+
+/// `--wait` shortens the time for which a real run waits for a member that cannot start.
+pub(crate) const REPAIR: &str = "kubectl etcd-replace repair --yes --wait 40s";
+const MAX_COMMANDS: usize = 10;
+const CONSENTS: [&str; 4] = [
+    "--keep",
+    "--even-if-more-data",
+    "--accept-data-loss",
+    "--overwrite",
+];
+
+impl<S: Site> Incident<S> {
+    /// Adds the access flags, which the transcript leaves out.
+    pub(crate) fn with_access(&self, line: &str) -> String {
+        match line.starts_with("kubectl ") && !line.contains("--ssh") {
+            true => format!("{line} {}", self.access),
+            false => line.to_owned(),
+        }
+    }
+
+    pub(crate) fn command(&mut self, line: &str, pause_at: Option<&str>) -> Result<(), Fault> {
+        if self.is_paused {
+            return Err(Fault::Impossible("a command is paused".to_owned()));
+        }
+        self.forget_destroyed_writes();
+        let (line, home) = (self.with_access(line), self.site.home());
+        self.show(&format!("\n> $ {}", line.replace(&format!(" {}", self.access), "")));
+        let has_consent = CONSENTS.iter().any(|flag| line.contains(flag));
+        self.has_consent |= has_consent;
+        let (earlier_runs, listed) = (runs(&home).len(), self.listed_keys());
+        if self.has_writer {
+            self.site.start_writer(&self.ledger);
+        }
+        let output = self.site.run(&line, pause_at);
+        self.site.stop_writer();
+        let Some(output) = output else {
+            self.is_paused = true;
+            return Ok(());
+        };
+        self.show_output(output);
+        if pause_at.is_some() {
+            return Err(Fault::Impossible("the command has no such step".to_owned()));
+        }
+        ensure(
+            has_consent || self.listed_keys() == listed,
+            "data was given up without consent",
+        )?;
+        screen::check(&line, &self.last_output, runs(&home).len() - earlier_runs)
+    }
+
+    fn show_output(&mut self, output: Output) {
+        self.show(&output.text);
+        self.show(&format!("> exit {}\n\n", output.code));
+        self.last_output = output;
+    }
+
+    pub(crate) fn end_pause(&mut self, step: &Step) -> Result<(), Fault> {
+        if !std::mem::take(&mut self.is_paused) {
+            return Err(Fault::Impossible("no command is paused".to_owned()));
+        }
+        self.forget_destroyed_writes();
+        if *step == Step::Continue {
+            let output = self.site.continue_paused();
+            self.show_output(output);
+        } else {
+            self.site.kill_paused();
+            self.site.sleep(SETTLE_TIME);
+        }
+        Ok(())
+    }
+
+    /// The commands of each choice in the last output. An operator does not call a machine destroyed that is not.
+    fn choices(&self) -> Vec<Vec<String>> {
+        let is_true = |command: &String| {
+            let words = Vec::from_iter(command.split(' '));
+            words.windows(2).all(|pair| {
+                !["--destroyed", "remove"].contains(&pair[0])
+                    || self.destroyed.iter().any(|it| it.to_string() == pair[1])
+            })
+        };
+        let mut choices = screen::choices(&self.last_output.text);
+        for commands in &mut choices {
+            commands.retain(|it| it.contains("etcd-replace ") || it.contains("systemctl "));
+        }
+        choices.retain(|commands| !commands.is_empty() && commands.iter().all(is_true));
+        choices
+    }
+
+    pub(crate) fn choose(&mut self, choice: usize) -> Result<(), Fault> {
+        let Some(commands) = self.choices().into_iter().nth(choice) else {
+            return Err(Fault::Violation("that choice was not offered".to_owned()));
+        };
+        self.run_printed(&commands)
+    }
+
+    /// Stops at the first command that fails, as a person would.
+    fn run_printed(&mut self, commands: &[String]) -> Result<(), Fault> {
+        for command in commands {
+            let mut line = command.replace(" --dry-run", "");
+            if line.contains("etcd-replace ") && !line.contains(" --yes") {
+                line += " --yes";
+            }
+            self.command(&line, None)?;
+            if self.last_output.code != 0 {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Runs `repair` and the commands that it prints until the cluster is whole, and checks the result.
+    pub(crate) fn follow(&mut self, choice: usize) -> Result<(), Fault> {
+        self.last_output = Output::default();
+        for _ in 0..MAX_COMMANDS {
+            let choices = self.choices();
+            if !choices.is_empty() {
+                self.run_printed(&choices[choice.min(choices.len() - 1)])?;
+            } else if self.last_output.code != 0
+                && let Some(node) = self.disconnected.first()
+            {
+                self.play(&format!("reconnect {node}"))?;
+                self.last_output = Output::default();
+            } else {
+                self.command(REPAIR, None)?;
+            }
+            if self.last_output.code == 0 && self.is_whole() {
+                return self.check_result();
+            }
+        }
+        ensure(false, "the printed commands do not end the incident")
+    }
+}

@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: Apache-2.0
+//! Plays every script, and some generated incidents, on the simulated cluster.
+
+#![cfg(target_os = "linux")]
+
+mod incidents {
+    use std::path::Path;
+    use std::process::Command;
+
+    use incidents::simulated::{in_parallel, play, scripts};
+
+    const PROGRAM: &str = env!("CARGO_BIN_EXE_incidents");
+
+    #[test]
+    fn every_script_keeps_the_promises_and_matches_its_snapshot() {
+        let results = in_parallel(scripts().into_iter(), |(name, script)| {
+            (name, play(Path::new(PROGRAM), &script))
+        });
+        for (name, played) in &results {
+            if let Err(fault) = &played.result {
+                panic!("{}\n{name}: {fault}", played.transcript);
+            }
+        }
+        let mut settings = insta::Settings::new();
+        settings.set_prepend_module_to_snapshot(false);
+        settings.set_omit_expression(true);
+        // A run is named after its process.
+        settings.add_filter(r"(\d{8}T\d{6}Z-[a-z0-9-]+?)-\d+\b", "$1-PID");
+        for (name, played) in results {
+            settings.bind(|| insta::assert_snapshot!(name, played.transcript));
+        }
+    }
+
+    #[test]
+    fn generated_incidents_keep_the_promises() {
+        let search = Command::new(PROGRAM).args(["search", "0", "199"]).output().unwrap();
+        assert!(search.status.success(), "{}", String::from_utf8_lossy(&search.stdout));
+    }
+}
