@@ -7,9 +7,10 @@ use std::collections::BTreeSet;
 use fastrand::Rng;
 use lab::{Run, assert_contains, items_if_any};
 
-use crate::event::Event::*;
+use incidents::script::Node;
+use incidents::site::{DATA_DIR, Site as _};
 
-use crate::gate::{UNREADABLE, only_on_n3};
+use crate::nodes::{ONLY_ON_N3, UNREADABLE};
 
 const DIRECTORIES: [&str; 7] = [
     "member",
@@ -52,18 +53,18 @@ fn place(random: &mut Rng, past: &str, directory: &str) -> String {
 /// `ETCD_INCIDENT_DIRECTORIES` sets the number of cases.
 #[test]
 fn every_write_in_any_file_is_kept_or_listed() {
-    let mut site = only_on_n3("any-file", &[]);
-    site.shell(
-        2,
-        "mkdir -p /var/tmp; cp -a member /var/tmp/current; cp -a ../old/member.outdated /var/tmp/old; rm -r member; cp -a /var/tmp/old member",
-    );
-    for past in ["forced", "foreign"] {
-        if past == "foreign" {
-            site.restore_among(2, &[2]);
-        }
-        site.apply(RunAlone(2));
-        site.shell(2, &format!("cp -a member /var/tmp/{past}"));
+    let mut incident = crate::incident("any-file", ONLY_ON_N3);
+    for (past, events) in [
+        ("current", ""),
+        ("old", "go-back n3"),
+        ("forced", "run-alone n3"),
+        ("foreign", "restore-alone n3\nrun-alone n3"),
+    ] {
+        incident.play(events).unwrap();
+        let keep = format!("mkdir -p /var/tmp; cp -a member /var/tmp/{past}");
+        incident.site.shell(Node(2), &keep);
     }
+    let site = &incident.site;
     // A key is new if the source has never had it. The ledger's later changes touch only older keys.
     let keys_on = |node| {
         let grep = Run::new("grep")
@@ -71,8 +72,8 @@ fn every_write_in_any_file_is_kept_or_listed() {
             .args(["-rahoE", "/registry/secrets/shop/s[0-9]{6}"]);
         let found = grep
             .args([
-                site.data_dir(node),
-                site.data_dir(node).with_extension("bak"),
+                site.path(Node(node), DATA_DIR),
+                site.path(Node(node), DATA_DIR).with_extension("bak"),
             ])
             .done()
             .unwrap()
@@ -106,7 +107,7 @@ fn every_write_in_any_file_is_kept_or_listed() {
                 script += &format!("mkdir -p member; ln -s {UNREADABLE} member/unreadable");
             }
             println!("{script}");
-            site.shell(2, &script);
+            site.shell(Node(2), &script);
             let missing = &keys_on(2) - &kept;
             let output = site
                 .user

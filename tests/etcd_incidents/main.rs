@@ -1,40 +1,94 @@
 // SPDX-License-Identifier: Apache-2.0
-
-//! Incidents on three systemd members, repaired by following the advice. The checker uses none of the product's code.
+//! Plays the scripts of `tests/incidents` on real etcd, and compares each outcome with the simulated one.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
-mod event;
 mod files;
-mod forced;
-mod gate;
-mod generator;
-mod known;
-mod ledger;
-mod operator;
-mod screen;
+mod nodes;
 mod site;
 
-/// `ETCD_INCIDENT_SEEDS` selects seeds and ranges, such as `0-99` or `4,17`. `ETCD_INCIDENT_PLUGINS` names a
-/// directory with other plugins to test.
+use std::path::Path;
+use std::sync::Mutex;
+use std::thread;
+
+use incidents::script::Script;
+use incidents::simulated::{play, scripts};
+use incidents::{Incident, outline};
+
+use crate::site::Real;
+
+/// A real incident mostly waits.
+const PARALLEL_LABS: usize = 4;
+
+/// Starts a lab, and plays the lines of a script without ending the incident.
+fn incident(name: &str, text: &str) -> Incident<Real> {
+    let (first, rest) = text.split_once('\n').unwrap();
+    let cluster = first.parse::<Script>().unwrap().cluster;
+    let mut incident = Incident::new(Real::start(name, cluster), cluster);
+    incident.play(rest).unwrap();
+    incident
+}
+
+/// Returns both transcripts if the outcomes differ.
+fn compare(lab_name: &str, script: &Script) -> Result<(), String> {
+    let simulated = play(Path::new(env!("CARGO_BIN_EXE_incidents")), script);
+    let mut real = Incident::new(Real::start(lab_name, script.cluster), script.cluster);
+    let result = real.play_to_end(script);
+    let outlines = [&real.transcript, &simulated.transcript].map(|it| outline(it));
+    lab::require(
+        result.is_ok() && outlines[0] == outlines[1],
+        format!(
+            "real: {result:?}\n{}\nsimulated: {:?}\n{}\nreal and simulated: {outlines:#?}",
+            real.transcript, simulated.result, simulated.transcript
+        ),
+    )
+}
+
 #[test]
-fn seeded() {
-    let selection = std::env::var("ETCD_INCIDENT_SEEDS").unwrap_or_else(|_| "0-3".to_owned());
-    let mut scenarios = lab::Scenarios::default();
-    for part in selection.split(',') {
-        let (first, last) = part.split_once('-').unwrap_or((part, part));
-        for seed in first.parse::<u64>().unwrap()..=last.parse().unwrap() {
-            scenarios.run(&format!("seed {seed}"), || {
-                let mut random = fastrand::Rng::with_seed(seed);
-                let (name, events) = (format!("seed{seed}"), generator::incident(&mut random));
-                let mut site = match seed % 4 {
-                    3 => site::Site::on(lab::ServiceLab::grown(&name, 3).unwrap(), &events),
-                    _ => site::Site::after(&name, &events),
-                };
-                site.begins_with_recover = random.u8(..3) == 0;
-                site.repair_and_check(|count| random.usize(..count));
-            });
+fn a_renamed_member_directory_is_recovered_alike() {
+    let is_wanted = |(name, _): &(String, Script)| name == "newest-data-in-renamed-directory";
+    let (_, script) = scripts().into_iter().find(is_wanted).unwrap();
+    compare("renamed", &script).unwrap_or_else(|difference| panic!("{difference}"));
+}
+
+/// `INCIDENT_SCRIPTS` lists the beginnings of the names of the scripts to play, or the absolute paths of others.
+/// `INCIDENT_RELEASES` lists the etcd releases to use in place of each script's own.
+#[test]
+fn every_script_ends_as_in_the_simulation() {
+    let list = |name| std::env::var(name).map(|it| Vec::from_iter(it.split(',').map(str::to_owned)));
+    let mut selected = scripts();
+    if let Ok(wanted) = list("INCIDENT_SCRIPTS") {
+        selected.retain(|(name, _)| wanted.iter().any(|it| name.starts_with(it)));
+        for path in wanted.into_iter().filter(|it| it.starts_with('/')) {
+            let script = std::fs::read_to_string(&path).unwrap().parse().unwrap();
+            selected.push((path, script));
         }
     }
-    scenarios.end();
+    let mut cases = Vec::new();
+    for (name, mut script) in selected {
+        for release in list("INCIDENT_RELEASES").unwrap_or(vec![script.cluster.release.version().to_owned()]) {
+            script.cluster.release = release.parse().unwrap();
+            cases.push((format!("{name} on {release}"), script.clone()));
+        }
+    }
+    assert!(!cases.is_empty(), "no script is selected");
+    let (cases, failed) = (Mutex::new(cases.into_iter().enumerate()), Mutex::new(Vec::new()));
+    let next = || cases.lock().unwrap().next();
+    thread::scope(|scope| {
+        for _ in 0..PARALLEL_LABS {
+            scope.spawn(|| {
+                while let Some((number, (name, script))) = next() {
+                    let result = std::panic::catch_unwind(|| compare(&format!("script{number}"), &script));
+                    match result.unwrap_or(Err("the lab failed".to_owned())) {
+                        Ok(()) => println!("same: {name}"),
+                        Err(difference) => {
+                            println!("{difference}\ndifferent: {name}");
+                            failed.lock().unwrap().push(name);
+                        }
+                    }
+                }
+            });
+        }
+    });
+    assert_eq!(failed.into_inner().unwrap(), [""; 0]);
 }

@@ -9,7 +9,7 @@ use lab::{Output, Writers, assert_contains, assert_lacks, health_binary, printed
 
 use crate::operator::{Operator, REPLACE};
 use crate::rancher_faults::{
-    follow_restore_steps, ids, lose_two_members, report_with, run_printed,
+    follow_restore_steps, ids, lose_two_members, run_printed,
 };
 
 const UNIT_FILE: &str = "/etc/systemd/system/k3s.service";

@@ -77,5 +77,7 @@ fn play(path: &Path) -> Result<(), Fault> {
     // The leader differs between set-ups, but stays the same while a script is shrunk.
     let seed = crc32c::crc32c(script.cluster.to_string().as_bytes());
     let site = site::Simulated::start(directory.path(), script.cluster, seed.into());
-    Incident::new(site, script.cluster).play_to_end(&script)
+    let mut incident = Incident::new(site, script.cluster);
+    incident.on_line = |line| println!("{line}");
+    incident.play_to_end(&script)
 }

@@ -237,7 +237,7 @@ impl Site for Simulated {
     fn run(&mut self, command: &str, pause_at: Option<&str>) -> Option<Output> {
         // The operator needs a moment to type, and a run is named after its second.
         self.sleep(Duration::from_secs(2));
-        let words = shlex::split(command).unwrap();
+        let words = shlex::split(&command.replace('~', self.home().to_str().unwrap())).unwrap();
         if let ["ssh", destination, rest @ ..] = &Vec::from_iter(words.iter().map(String::as_str))[..] {
             let mut nodes = (0..world().machines.len()).map(Node);
             let node = nodes.find(|it| destination.ends_with(&it.to_string())).unwrap();

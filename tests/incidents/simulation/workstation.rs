@@ -132,7 +132,7 @@ impl Running {
         streams::release();
         let code = code?.into();
         use_simulated_times(&home());
-        let text = streams::text_of(&self.output).replace(home().to_str().unwrap(), "/home/operator");
+        let text = streams::text_of(&self.output).replace(home().to_str().unwrap(), "~");
         Some(Output { text, code })
     }
 

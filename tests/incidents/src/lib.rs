@@ -3,7 +3,7 @@
 //!
 //! The binary of this package has the simulated site, and `tests/etcd_incidents` has the real one.
 
-#![allow(clippy::unwrap_used, clippy::print_stdout)]
+#![allow(clippy::unwrap_used)]
 
 mod checks;
 mod events;

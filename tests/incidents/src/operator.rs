@@ -85,7 +85,13 @@ impl<S: Site> Incident<S> {
                     || self.destroyed.iter().any(|it| it.to_string() == pair[1])
             })
         };
-        let mut choices = screen::choices(&self.last_output.text);
+        let text = &self.last_output.text;
+        let mut choices = screen::choices(text);
+        // This answer is printed as flags, so that nobody pastes it without reading.
+        if let Some((_, flags)) = text.split_once("add `--destroyed ") {
+            let flags = flags.split('`').next().unwrap_or_default();
+            choices.insert(0, vec![format!("{REPAIR} --destroyed {flags}")]);
+        }
         for commands in &mut choices {
             commands.retain(|it| it.contains("etcd-replace ") || it.contains("systemctl "));
         }

@@ -40,6 +40,8 @@ pub(crate) fn ensure(holds: bool, violation: impl fmt::Display) -> Result<(), Fa
 pub struct Incident<S> {
     pub site: S,
     pub transcript: String,
+    /// Gets each line of the transcript at once, so that a panic loses none.
+    pub on_line: fn(&str),
     pub(crate) cluster: Cluster,
     pub(crate) ledger: Ledger,
     pub(crate) access: String,
@@ -60,9 +62,10 @@ impl<S: Site> Incident<S> {
     /// `site` has a healthy cluster.
     pub fn new(site: S, cluster: Cluster) -> Self {
         let access = Vec::from_iter(cluster.nodes().map(|node| format!("--ssh {node}")));
-        let mut incident = Self {
+        Self {
             site,
             transcript: String::new(),
+            on_line: |_| (),
             cluster,
             ledger: Ledger::default(),
             access: access.join(" "),
@@ -74,13 +77,12 @@ impl<S: Site> Incident<S> {
             destroyed: BTreeSet::new(),
             missing_before_damage: None,
             discarded: BTreeMap::new(),
-        };
-        incident.show(&format!("> {cluster}"));
-        incident
+        }
     }
 
     /// Plays a whole script. Unless its last line is `follow`, that line is added.
     pub fn play_to_end(&mut self, script: &Script) -> Result<(), Fault> {
+        self.show(&format!("> {}", script.cluster));
         self.play_lines(&script.lines)?;
         match script.lines.last() {
             Some((_, steps)) if matches!(steps[..], [Step::Follow(_)]) => Ok(()),
@@ -112,7 +114,7 @@ impl<S: Site> Incident<S> {
 
     pub(crate) fn show(&mut self, text: &str) {
         for line in text.lines() {
-            println!("{}", line.trim_end());
+            (self.on_line)(line.trim_end());
             self.transcript += line.trim_end();
             self.transcript.push('\n');
         }

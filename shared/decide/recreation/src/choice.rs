@@ -26,6 +26,9 @@ pub struct Deletion {
     pub time: Option<Timestamp>,
 }
 
+/// How early the estimate of a deletion's time can be, if only an API server renews a Lease, every ten seconds.
+pub(crate) const TIME_ERROR: SignedDuration = SignedDuration::from_secs(5);
+
 /// It is empty for a backup.
 pub type Deletions = BTreeMap<ObjectKey, Deletion>;
 
@@ -59,7 +62,7 @@ pub fn choose<'k>(
                 || key
                     .containers()
                     .any(|it| is_direct(&it) && went_with(key, &it)))
-            && filter.since.is_none_or(|since| time >= Some(since))
+            && filter.since.is_none_or(|since| time.is_some_and(|it| since.duration_since(it) <= TIME_ERROR))
             && filter
                 .labels
                 .zip(objects.get(key))

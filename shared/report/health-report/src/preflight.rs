@@ -145,7 +145,7 @@ fn log_line(report: &BackupReport) -> Option<String> {
     let effect = match log.reaches_backup {
         Some(true) => "It reaches the newest backup, so no write is missing between the two.",
         Some(false) => {
-            "It does not reach the newest backup, so a value that was written between the two may be lost. Take backups more often."
+            "It does not reach the newest backup, or the cluster was restored since. A value that was written between the two may be lost, so take a backup now."
         }
         None if report.newest.is_some() => {
             "It is unknown whether it reaches a backup of this cluster."

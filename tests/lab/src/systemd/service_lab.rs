@@ -21,7 +21,7 @@ const SHORT_ELECTIONS: &str = "sed -i -e /HEARTBEAT/d -e /ELECTION/d /etc/etcd/e
 #[derive(Clone, PartialEq, Eq)]
 enum Origin {
     Founded(EtcdRelease),
-    Grown,
+    Grown(EtcdRelease),
     Adapted(Sandboxes),
 }
 
@@ -73,12 +73,19 @@ impl ServiceLab {
     /// Like [`Self::with_short_elections`], but all except the first member join as learners, as under kubeadm.
     /// They run etcd 3.5.16, which stores neither their names nor their promotion.
     pub fn grown(name: &str, members: usize) -> Result<Self> {
-        Self::start(
-            name,
-            &vec![Style::Etcdadm; members],
-            SHORT_ELECTIONS,
-            Origin::Grown,
-        )
+        Self::grown_on(name, members, EtcdRelease::Trixie, "")
+    }
+
+    /// Like [`Self::grown`], with this release. Each node first runs `script`, which ends with a semicolon.
+    pub fn grown_on(name: &str, members: usize, release: EtcdRelease, script: &str) -> Result<Self> {
+        let (styles, script) = (vec![Style::Etcdadm; members], format!("{SHORT_ELECTIONS}{script}"));
+        Self::start(name, &styles, &script, Origin::Grown(release))
+    }
+
+    /// Like [`Self::grown_on`], but all members start together.
+    pub fn founded(name: &str, members: usize, release: EtcdRelease, script: &str) -> Result<Self> {
+        let (styles, script) = (vec![Style::Etcdadm; members], format!("{SHORT_ELECTIONS}{script}"));
+        Self::start(name, &styles, &script, Origin::Founded(release))
     }
 
     /// Like [`Self::with_short_elections`], with three members of etcd 3.5.16. Before the first start, `script`
@@ -129,8 +136,8 @@ impl ServiceLab {
     fn start(name: &str, styles: &[Style], before_start: &str, origin: Origin) -> Result<Self> {
         ensure_tools()?;
         let usual = match &origin {
-            Origin::Founded(release) => release.clone(),
-            Origin::Grown | Origin::Adapted(_) => EtcdRelease::Trixie,
+            Origin::Founded(release) | Origin::Grown(release) => release.clone(),
+            Origin::Adapted(_) => EtcdRelease::Trixie,
         };
         let binaries = EtcdBinaries::of(&EtcdRelease::given_or(usual))?;
         let run = TestRun::current();
@@ -188,7 +195,7 @@ impl ServiceLab {
             if style.joins_itself() {
                 // Servers join one at a time.
                 lab.shell(index, &format!("{before_start}{enable}"))?;
-            } else if origin == Origin::Grown {
+            } else if matches!(origin, Origin::Grown(_)) {
                 lab.join(index, &format!("{before_start}{enable}"))?;
             } else {
                 let events = if *style == Style::Kubespray {

@@ -91,9 +91,11 @@ impl Undeletion {
             });
             format!("no deletion of {subject} was found in etcd's history")
         } else if self.origin == Origin::Files && self.named_source.is_none() {
-            remedy.push(
-                "Check the name and the namespace. If they are right, it is too late.".to_owned(),
-            );
+            let is_covered = self.reach.is_some_and(|it| Some(it) < self.request.since);
+            remedy.push(match is_covered {
+                true => "Check the namespace, and try an earlier `--since`.".to_owned(),
+                false => "Check the name and the namespace. If they are right, it is too late.".to_owned(),
+            });
             remedy.extend(
                 self.reach
                     .map(|it| format!("The longest log begins at {}.", human_time(it))),
@@ -113,6 +115,9 @@ impl Undeletion {
             remedy.push(format!("The search left out {}, as unreadable or older than the newest {MAX_OPENED_BACKUPS}.", pluralize(unopened as u64, "backup")));
         }
         remedy.push(match (offers.is_empty(), files.reaches_nodes()) {
+            (false, _) if self.request.since.is_some() || self.request.selector.is_some() => {
+                "These files have other objects, which may not match. A backup also has what was deleted on purpose, so read the plan:".to_owned()
+            }
             (false, _) => "These files have what is missing:".to_owned(),
             (true, true) => "No file that was searched here or on the nodes has it. Name a backup with `--from FILE`.".to_owned(),
             (true, false) => "No file that was searched on this machine has it. Name a backup with `--from FILE`, or search the nodes with `--ssh`.".to_owned(),

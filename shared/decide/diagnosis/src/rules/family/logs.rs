@@ -313,6 +313,12 @@ fn add_catalogue_remedy(
     mut finding: Finding,
 ) -> Finding {
     finding.remedy.text.clone_from(&log_finding.remedy);
+    // A kill is no fault of the node that must be repaired first, and it says nothing about the member's files.
+    let state = member.observed.process.as_ref().map(|it| it.state);
+    if log_finding.id == "unit-killed" && state == Some(model::ProcessState::Exited) {
+        finding.remedy.need = Need::Start;
+        "Start it again, and find out who killed it.".clone_into(&mut finding.remedy.text);
+    }
     if matches!(finding.remedy.need, Need::Attention | Need::NodeRepair) {
         let is_known_cause = finding.rank >= rank::CAUSE && finding.id != "unlisted-fatal";
         finding.remedy.need = if is_known_cause {
