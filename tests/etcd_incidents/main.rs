@@ -8,17 +8,12 @@ mod nodes;
 mod site;
 
 use std::path::Path;
-use std::sync::Mutex;
-use std::thread;
 
 use incidents::script::Script;
-use incidents::simulated::{play, scripts};
+use incidents::simulated::{in_parallel, play, scripts};
 use incidents::{Incident, outline};
 
 use crate::site::Real;
-
-/// A real incident mostly waits.
-const PARALLEL_LABS: usize = 4;
 
 /// Starts a lab, and plays the lines of a script without ending the incident.
 fn incident(name: &str, text: &str) -> Incident<Real> {
@@ -72,23 +67,18 @@ fn every_script_ends_as_in_the_simulation() {
         }
     }
     assert!(!cases.is_empty(), "no script is selected");
-    let (cases, failed) = (Mutex::new(cases.into_iter().enumerate()), Mutex::new(Vec::new()));
-    let next = || cases.lock().unwrap().next();
-    thread::scope(|scope| {
-        for _ in 0..PARALLEL_LABS {
-            scope.spawn(|| {
-                while let Some((number, (name, script))) = next() {
-                    let result = std::panic::catch_unwind(|| compare(&format!("script{number}"), &script));
-                    match result.unwrap_or(Err("the lab failed".to_owned())) {
-                        Ok(()) => println!("same: {name}"),
-                        Err(difference) => {
-                            println!("{difference}\ndifferent: {name}");
-                            failed.lock().unwrap().push(name);
-                        }
-                    }
-                }
-            });
+    let failed = in_parallel(cases.into_iter().enumerate(), |(number, (name, script))| {
+        let result = std::panic::catch_unwind(|| compare(&format!("script{number}"), &script));
+        match result.unwrap_or(Err("the lab failed".to_owned())) {
+            Ok(()) => {
+                println!("same: {name}");
+                None
+            }
+            Err(difference) => {
+                println!("{difference}\ndifferent: {name}");
+                Some(name)
+            }
         }
     });
-    assert_eq!(failed.into_inner().unwrap(), [""; 0]);
+    assert_eq!(Vec::from_iter(failed.into_iter().flatten()), [""; 0]);
 }

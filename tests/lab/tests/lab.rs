@@ -220,3 +220,13 @@ fn a_killed_test_process_leaves_no_lab() {
         }
     });
 }
+
+/// dash and BusyBox have `-ef` and `-nt`, which POSIX's 2017 edition lacks.
+#[test]
+fn the_scripts_that_run_on_nodes_pass_shellcheck() {
+    lab::setup::ensure_tools().unwrap();
+    lab::Run::new("find")
+        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared"))
+        .args(["-name", "*.sh", "-exec", "shellcheck", "--shell=dash", "{}", "+"])
+        .succeed();
+}

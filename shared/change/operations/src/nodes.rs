@@ -14,7 +14,7 @@ use engine::{Context, Failure};
 use machine::Machine;
 use member_manager::view::Obstacle;
 use member_manager::{MemberManager, NodeRequest, OpenOutcome};
-use model::{Observation, ProcessKind};
+use model::{Observation};
 use planner::{Refusal, RefusalId};
 
 use crate::abandon::lock_file_refusal;
@@ -73,7 +73,7 @@ pub async fn try_open(
 ) -> Result<Option<ReachedNode>, ShownError> {
     let machine = request.discovered_node().and_then(|node| node.machine.ok());
     let is_container = request.process.is_some_and(|process| {
-        process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed()
+        process.is_plain_container()
     });
     if machine.is_none() && !is_container && !may_use_pod {
         return Ok(None);

@@ -118,13 +118,12 @@ impl ClusterView<'_> {
         let is_unit_understood = member.host().is_some_and(|it| {
             it.unit_forces_new_cluster.is_some() || it.unchecked_settings.is_some()
         });
-        let is_manageable = (process.kind == ProcessKind::DockerContainer
-            && !process.is_kubelet_managed())
+        let is_manageable = (process.is_plain_container())
             || process.has_kubeadm_manifest()
             || (distribution == Some(Distribution::StatefulSet) && process.node.is_some())
             || (self.is_plain_service(member)
                 && (is_unit_understood || member.start_break().is_some()))
-            || (distribution.is_some_and(Distribution::joins_automatically)
+            || (distribution.is_some_and(Distribution::has_rancher_server)
                 && member.is_seen_on_node());
         let members = vec![member.cli_name()];
         is_manageable

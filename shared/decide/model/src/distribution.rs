@@ -26,10 +26,57 @@ pub enum Distribution {
     StatefulSet,
 }
 
+// Each property lists every distribution, so that a new one inherits none by accident.
+#[allow(clippy::use_self)]
 impl Distribution {
     /// Whether a server without data adds itself to the cluster, as a learner and under a new name.
     pub fn joins_automatically(self) -> bool {
-        matches!(self, Self::Rke2 | Self::K3s)
+        use Distribution::*;
+        match self {
+            Rke2 | K3s => true,
+            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => false,
+            Operator | StatefulSet => false,
+        }
+    }
+
+    /// Whether Rancher's server program runs etcd. It outlives its etcd, and has all settings on the node.
+    pub fn has_rancher_server(self) -> bool {
+        use Distribution::*;
+        match self {
+            Rke2 | K3s => true,
+            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => false,
+            Operator | StatefulSet => false,
+        }
+    }
+
+    /// Whether a start issues certificates that are due, or that lack the node's address.
+    pub fn renews_certificates_at_start(self) -> bool {
+        use Distribution::*;
+        match self {
+            Rke2 | K3s => true,
+            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => false,
+            Operator | StatefulSet => false,
+        }
+    }
+
+    /// Whether it sets the API server's `--etcd-servers` itself.
+    pub fn sets_etcd_servers(self) -> bool {
+        use Distribution::*;
+        match self {
+            Rke2 | K3s => true,
+            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => false,
+            Operator | StatefulSet => false,
+        }
+    }
+
+    /// Whether a server must write keys to start, which it cannot do during an alarm.
+    pub fn writes_to_start(self) -> bool {
+        use Distribution::*;
+        match self {
+            Rke2 | K3s => true,
+            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => false,
+            Operator | StatefulSet => false,
+        }
     }
 
     /// Whether two member names can belong to one node. RKE2 and k3s name a member after its node,

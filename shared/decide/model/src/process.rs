@@ -155,6 +155,11 @@ impl ProcessObservation {
         self.kind == ProcessKind::Pod
             || (self.kind == ProcessKind::DockerContainer && self.name.starts_with("k8s_"))
     }
+
+    /// Whether this is a Docker container that no kubelet manages.
+    pub fn is_plain_container(&self) -> bool {
+        self.kind == ProcessKind::DockerContainer && !self.is_kubelet_managed()
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

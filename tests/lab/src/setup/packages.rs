@@ -60,6 +60,7 @@ const TEST_TOOLS: &[Tool] = &[
     tool("fish", &["fish"]),
     tool("zsh", &["zsh"]),
     tool("tmux", &["tmux"]),
+    tool("shellcheck", &["shellcheck"]),
     // PID 1 of the nodes on which etcd is a service.
     tool("systemctl", &["systemd"]),
     // The balancer before the API servers of a kubeadm lab.

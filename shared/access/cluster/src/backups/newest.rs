@@ -22,8 +22,7 @@ use crate::data::MemberRemains;
 /// How many of the newest files are looked at to find a backup.
 const MAX_FILES: usize = 200;
 /// Prints the file system of a path, and the disks below it.
-const DISKS: &str = r#"stat -Lc %d -- "$0" || exit
-lsblk -nrso NAME,TYPE "$(findmnt -nvo SOURCE -T "$0" | tail -n 1)" | grep ' disk$'; true"#;
+const DISKS: &str = include_str!("newest_disks.sh");
 
 /// Searches `path`, or else the usual places with the `local` directory of snapshots.
 pub async fn check_newest(

@@ -9,14 +9,7 @@ use crate::access::source::machine::start::kubelet::age_seconds;
 
 /// Takes a process, its file, and the patterns of imports. Prints the time, the uptime, the state of the process, and
 /// when each file was changed. The directory stands in for a file that may have been deleted.
-const CHANGES: &str = r#"date +%s.%N && cat /proc/uptime "/proc/$1/stat" || exit
-[ ! -d "${2%/*}" ] || cd "${2%/*}" || exit
-shift
-IFS=
-for pattern; do for file in $pattern; do
-    [ -e "$file" ] || file=$(dirname "$file")
-    [ ! -e "$file" ] || stat -Lc '%Z %n' "$file" || exit
-done; done"#;
+const CHANGES: &str = include_str!("containerd_changes.sh");
 
 /// The dump has one header or one setting on each line. The names of tables are stored without their quotes.
 pub(super) struct Dump {

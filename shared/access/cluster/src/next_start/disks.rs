@@ -21,10 +21,8 @@ const ACTIVE: &str = "/proc/self/mounts";
 /// The boot loader, the initial file system or a container manager mounts these.
 const SYSTEM_MOUNTS: [&str; 3] = ["/", "/var", "/var/lib"];
 /// Prints `FILE:LINE:TEXT` for every mount unit. One that was generated from fstab can outlast its line there.
-const UNITS: &str = r#"for unit in /etc/systemd/system/*.mount /run/systemd/generator*/*.mount /usr/lib/systemd/system/*.mount; do
-    [ ! -f "$unit" ] || grep -qx SourcePath=/etc/fstab "$unit" || grep -HnE '^ *(What|Where) *=' "$unit" || [ $? = 1 ] || exit
-done"#;
-const IS_SAME_DIRECTORY: &str = r#"[ ! -f "$1" ] && [ ! "$1" -ef "$2" ] || echo yes"#;
+const UNITS: &str = include_str!("disks_units.sh");
+const IS_SAME_DIRECTORY: &str = include_str!("disks_is_same_directory.sh");
 
 /// An entry of fstab, or a mount unit.
 #[derive(Debug, PartialEq, Eq)]

@@ -11,9 +11,7 @@ use super::examination::Examination;
 use super::files::Directories;
 
 /// Prints a file in `$2` or `$3` that the owner of the state directory `$1` could not write.
-const FOREIGN_FILE: &str = r#"owner=$(stat -c %u "$1") &&
-find -H "$2" "$3" -maxdepth 1 -ignore_readdir_race \( -path "$2" -o -path "$3" -o -name db -o -name '*.wal' \) \
-    \( ! -uid "$owner" -o ! -perm -600 \) -print -quit"#;
+const FOREIGN_FILE: &str = include_str!("dynamic_user_foreign_file.sh");
 
 /// Whether a setting other than the data's names a file in a directory that systemd may hide from a trial.
 pub(super) fn has_private_files(config: &EtcdConfig) -> bool {

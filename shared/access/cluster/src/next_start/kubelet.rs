@@ -25,7 +25,7 @@ const CONFINEMENT: [&str; 2] = [
     "--cert-dir=/proc/self/cwd/pki",
     "--root-dir=/proc/self/cwd/root",
 ];
-const DROP_INS: &str = r#"cd / && find "$1/" -name '*.conf' ! -type d"#;
+const DROP_INS: &str = include_str!("kubelet_drop_ins.sh");
 
 impl Examination<'_> {
     pub async fn check_kubelet(&mut self, machine: &dyn Machine) {

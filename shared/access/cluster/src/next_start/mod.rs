@@ -106,7 +106,7 @@ impl Examination<'_> {
             return Box::pin(self.of_replica(process)).await;
         }
         let node = self.examiner.node_of(self.member, process);
-        if process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed() {
+        if process.is_plain_container() {
             return Box::pin(self.of_container(process, node)).await;
         }
         let Some((machine, Some(installation))) = node else {

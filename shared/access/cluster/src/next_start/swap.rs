@@ -14,20 +14,9 @@ use crate::access::source::machine::start::evidence::{ScriptError, script_lines}
 const ACTIVE: &str = "/proc/swaps";
 /// Prints the swap units that swap.target or another unit wants, and the enabled services that set up zram or a swap
 /// file. It reads the links, which systemd may not have loaded. A unit that was generated from fstab can outlast its line.
-const WANTED: &str = r#"for link in /etc/systemd/system/*/* /run/systemd/generator*/*/* /usr/lib/systemd/system/*/*; do
-    case $link in *.wants/* | *.requires/* | *.upholds/*) ;; *) continue ;; esac
-    unit=${link##*/} parent=${link%/*}
-    parent=${parent##*/}
-    case $unit in *.swap | zramswap.service | zram-config.service | dphys-swapfile.service) ;; *) continue ;; esac
-    [ ! -f "$link" ] || [ "/etc/systemd/system/$unit" -ef /dev/null ] || [ "/etc/systemd/system/${parent%.*}" -ef /dev/null ] ||
-        grep -qx SourcePath=/etc/fstab "$link" || printf '%s\n' "$unit"
-done"#;
+const WANTED: &str = include_str!("swap_wanted.sh");
 /// Lists the block devices if the next boot runs systemd-gpt-auto-generator(8).
-const DEVICES: &str = r#"generator=systemd/system-generators/systemd-gpt-auto-generator
-[ -d /run/systemd/system ] && [ ! -e /etc/$generator ] || exit 0
-[ -e /usr/lib/$generator ] || [ -e /lib/$generator ] || exit 0
-! grep -qE '(^| )systemd\.(gpt.auto|swap)=(0|no|false|off)' /proc/cmdline || exit 0
-lsblk -nro KNAME,PKNAME,PARTTYPE,PARTFLAGS,FSTYPE,MOUNTPOINT"#;
+const DEVICES: &str = include_str!("swap_devices.sh");
 /// The type and the flag are from the Discoverable Partitions Specification.
 const SWAP_PARTITION: &str = "0657fd6d-a4ab-43c4-84e5-0933c84b4f4f";
 const NO_AUTO: u64 = 1 << 63;

@@ -16,11 +16,7 @@ use crate::access::source::machine::start::evidence::{Files, script_lines};
 const SELINUX: &str = "/etc/selinux/config";
 /// Prints a line if the address `$1` is a lease that may change. A cloud binds a lease to the machine, and a data
 /// directory `$2` that is older than this boot shows that the address has outlasted one.
-const IS_LEASED: &str = r#"addresses=$(ip -o addr) || exit
-echo "$addresses" | grep -F " $1/" | grep -qw dynamic || exit 0
-cd /sys/class/dmi/id && grep -qiE 'amazon|google|openstack|digitalocean|hetzner|oraclecloud|alibaba|^7783-7084' \
-    sys_vendor product_name chassis_asset_tag && exit 0
-born=$(stat -c %W "$2/member") && [ "$born" -gt 0 ] && [ "$born" -lt "$(sed -n 's/^btime //p' /proc/stat)" ] || echo yes"#;
+const IS_LEASED: &str = include_str!("transient_is_leased.sh");
 
 fn differs(message: String) -> Break {
     Break::new(StartFault::BootDiffers, "node", message).indirectly()

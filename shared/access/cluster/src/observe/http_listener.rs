@@ -104,7 +104,7 @@ impl HttpListeners<'_> {
         }
         // The Kubernetes API does not show the configuration file of RKE2 and k3s, so assume their default.
         let distribution = self.distribution;
-        let is_rke2_or_k3s = distribution.is_some_and(Distribution::joins_automatically);
+        let is_rke2_or_k3s = distribution.is_some_and(Distribution::has_rancher_server);
         if urls.is_empty() && is_rke2_or_k3s {
             urls.push(RANCHER_METRICS_URL.to_owned());
         }

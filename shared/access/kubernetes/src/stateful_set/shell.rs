@@ -14,7 +14,7 @@ use crate::pods::{ContainerRef, exec_pipe};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// Stores `$1` bytes of input as the program `$0`.
-const RECEIVE: &str = r#"head -c "$1" >"$0.new" && chmod 700 "$0.new" && "$0.new" version >/dev/null && mv "$0.new" "$0" || rm -f "$0.new""#;
+const RECEIVE: &str = include_str!("shell_receive.sh");
 
 /// Runs the helper in a container without changing the pod. Its file in `/tmp` is deleted as it starts.
 pub async fn connect_with_shell(

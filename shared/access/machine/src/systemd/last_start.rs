@@ -13,8 +13,7 @@ use super::wrapper::DEFAULT_PATH;
 use crate::Machine;
 
 /// The entries are selected on the node. Their numbers show whether the beginning of a start is cut off.
-const START_ENTRIES: &str = r#"journalctl --quiet --all --output=json --lines=10000 --unit "$1" |
-grep -anE 'Running: |environment variable' | tail -n 500"#;
+const START_ENTRIES: &str = include_str!("last_start_start_entries.sh");
 /// A program that is started through one of these sees other files than the node has.
 const CONTAINER_TOOLS: [&str; 9] = [
     "docker",

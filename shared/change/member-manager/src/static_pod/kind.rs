@@ -17,7 +17,7 @@ use k8s_openapi::api::core::v1::{Node, NodeStatus};
 use kube::Api;
 use kubernetes::KubeTarget;
 use kubernetes::helper_pod::{remove_ended, with_retries};
-use model::{AlarmKind, Distribution, NodeObservation, ProcessKind, Via};
+use model::{AlarmKind, Distribution, NodeObservation, Via};
 use planner::{Refusal, RefusalId};
 
 use super::machine_watch::MachinePodObserver;
@@ -73,7 +73,7 @@ fn open_on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
     let node = request.discovered_node()?;
     let (machine, installation) = (node.machine.ok()?, node.installation?);
     let is_plain_container = request.process.is_some_and(|process| {
-        process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed()
+        process.is_plain_container()
     });
     let advertised_urls = installation.config.get("initial-advertise-peer-urls")?;
     // A target that was already removed has no URLs to compare.

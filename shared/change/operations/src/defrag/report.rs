@@ -131,7 +131,7 @@ impl Defrag {
             && view
                 .observation
                 .distribution()
-                .is_some_and(|it| it.joins_automatically())
+                .is_some_and(|it| it.writes_to_start())
         {
             notes.push("During the alarm, the servers restart etcd every few minutes, which can interrupt this run. In that \
                  case, raise the quota first, as `kubectl etcd-health --ssh USER@SERVER` describes.".to_owned());

@@ -12,7 +12,7 @@ use etcd_files::inventory::Fate;
 use member_manager::view::RuntimeState;
 use planner::RefusalId;
 use recovery::containment::Containment;
-use recovery::gate::{Files, Item, Kept, Ledger, Proof, Reading, Verdict};
+use recovery::gate::{Files, Item, Kept, Ledger, Exemption, Reading, Verdict};
 
 use super::state::TargetState;
 use crate::member_files::comparison::{Basis, DataComparison, Subject};
@@ -121,7 +121,7 @@ impl TargetState {
             return;
         };
         let mut found = OldData {
-            without_comparison: Reading::Proved(Proof::NoData),
+            without_comparison: Reading::Exempt(Exemption::NoData),
             ..OldData::default()
         };
         if has_files && !is_new {

@@ -6,7 +6,7 @@ use base::error::ShownError;
 use etcd_files::inventory::{Fate, FileSet, Inventory, Scope};
 use machine::Machine;
 use model::{ClusterId, MemberId};
-use recovery::gate::{Files, Item, Proof, Reading};
+use recovery::gate::{Files, Item, Exemption, Reading};
 
 use super::workspace::with_io_timeout;
 
@@ -72,8 +72,8 @@ pub(crate) fn items<'i>(
     for set in &inventory.sets {
         let reading = match set.fate {
             Fate::SetAside => Reading::NotCompared,
-            Fate::GivenUpEarlier | Fate::Scratch => Reading::Proved(Proof::GivenUp),
-            Fate::LeftInPlace if marks.rule_out(set) => Reading::Proved(Proof::Unrelated),
+            Fate::GivenUpEarlier | Fate::Scratch => Reading::Exempt(Exemption::GivenUp),
+            Fate::LeftInPlace if marks.rule_out(set) => Reading::Exempt(Exemption::Unrelated),
             Fate::LeftInPlace if sets >= MAX_SETS || bytes >= MAX_BYTES => {
                 unread("only the newest copies and backups are read")
             }

@@ -128,7 +128,7 @@ impl Removal {
         let stale_api_servers = self.stale_api_servers();
         match &stale_api_servers {
             // RKE2 and k3s set that flag themselves.
-            _ if self.member_hosts().is_empty() || self.state.observation.distribution().is_some_and(|it| it.joins_automatically()) => {}
+            _ if self.member_hosts().is_empty() || self.state.observation.distribution().is_some_and(|it| it.sets_etcd_servers()) => {}
             None => report.next.push(format!(
                 "No API server's flags could be read. Check that `--etcd-servers` no longer has {}.",
                 self.member_hosts().join(" or ")

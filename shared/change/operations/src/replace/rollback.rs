@@ -12,7 +12,7 @@ use engine::{Failure, StepId, refuse};
 use jiff::Timestamp;
 use model::ListSource;
 use planner::{Refusal, RefusalId};
-use recovery::gate::{Proof, Reading};
+use recovery::gate::{Exemption, Reading};
 
 use super::Replacement;
 use crate::steps::{ClusterOperation as _, MemberOperation as _, clear_removal, remove_member};
@@ -140,7 +140,7 @@ impl Replacement {
             self.context.pause().await?;
         }
         let name = &self.state.target.name;
-        let clearance = clear_removal(name, Reading::Proved(Proof::NeverVoted))?;
+        let clearance = clear_removal(name, Reading::Exempt(Exemption::NeverVoted))?;
         let stamp = engine::stamp(Timestamp::now());
         for (from, to) in self.node.set_aside(&stamp, &clearance).await? {
             self.context.write_event(Event::SetAside { from, to })?;
@@ -184,7 +184,7 @@ impl Replacement {
         // An interrupted rollback may have removed the entry already.
         if let Some(new_entry) = new_entry {
             let clearance =
-                clear_removal(&self.state.target.name, Reading::Proved(Proof::NeverVoted))?;
+                clear_removal(&self.state.target.name, Reading::Exempt(Exemption::NeverVoted))?;
             remove_member(self, new_entry.id, &clearance).await?;
         }
         Ok(Outcome::ClosedIncomplete)

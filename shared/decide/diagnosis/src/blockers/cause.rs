@@ -169,7 +169,7 @@ fn expiry_cause(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Cause
     let renews_at_start = view
         .observation
         .distribution()
-        .is_some_and(Distribution::joins_automatically);
+        .is_some_and(Distribution::renews_certificates_at_start);
     if view.may_start_members() || renews_at_start {
         return None;
     }
@@ -309,7 +309,7 @@ fn listens_elsewhere(
     );
     // RKE2 and k3s keep running while their etcd does not.
     let distribution = view.observation.distribution();
-    let is_rke2_or_k3s = distribution.is_some_and(Distribution::joins_automatically);
+    let is_rke2_or_k3s = distribution.is_some_and(Distribution::has_rancher_server);
     if !should_listen_by_now || may_have_exited || is_rke2_or_k3s {
         return false;
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use base::shell::quote;
 use model::releases::{PANICS_AFTER_LEARNER_REMOVAL, PANICS_AFTER_REMOVAL};
-use model::{Alarm, AlarmKind, ListedMember, MemberId, ProcessKind};
+use model::{Alarm, AlarmKind, ListedMember, MemberId};
 use planner::{Refusal, RefusalId};
 
 use super::{Candidate, Check};
@@ -108,7 +108,7 @@ fn force_new_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
     let process = member.observed.process.as_ref()?;
     let (host, name) = (quote(&process.seen_on), quote(&process.name));
     let is_container =
-        process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed();
+        process.is_plain_container();
     let command =
         format!("docker-inspect-run --host {host} --recreate {name} --unset-arg force-new-cluster");
     let sentence = format!("member {} runs with `--force-new-cluster`", member.label());
@@ -200,7 +200,7 @@ fn nospace_alarm(candidate: &Candidate<'_>) -> Option<Refusal> {
         .view
         .observation
         .distribution()
-        .filter(|it| it.joins_automatically())?;
+        .filter(|it| it.writes_to_start())?;
     let remedy = "Remove the member if it is still listed, clear the alarm, and then check again, \
                   because a new server cannot start during the alarm.";
     // Even the member's own alarm keeps the other servers from starting, and so from accepting a join.

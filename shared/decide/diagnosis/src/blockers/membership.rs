@@ -6,7 +6,7 @@
 
 use base::plugin::Plugin;
 use base::shell::join;
-use model::{ClusterApiMachine, Distribution, ProcessKind};
+use model::{ClusterApiMachine, Distribution};
 use planner::{Need, Refusal, RefusalId, Remedy};
 
 use super::Candidate;
@@ -64,7 +64,7 @@ impl Candidate<'_> {
     pub fn managed_by(&self) -> Option<Distribution> {
         let process = self.member().and_then(|it| it.observed.process.as_ref());
         let is_plain_container = process
-            .is_some_and(|p| p.kind == ProcessKind::DockerContainer && !p.is_kubelet_managed());
+            .is_some_and(|p| p.is_plain_container());
         let distribution = self.view.observation.distribution()?;
         let manages_members = distribution.procedures().member_procedures().is_some();
         (manages_members && !is_plain_container).then_some(distribution)

@@ -6,7 +6,7 @@
 
 use base::shell::quote;
 use model::url::{host, is_loopback};
-use model::{CertificateRole, Distribution, ProcessKind, ProcessState, Via};
+use model::{CertificateRole, Distribution, ProcessState, Via};
 use planner::script::chain_if_any;
 use planner::{Command, Effect, Need, Remedy};
 
@@ -226,7 +226,7 @@ impl<'a> ClusterView<'a> {
         if !change.has_old_settings {
             return None;
         }
-        if process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed() {
+        if process.is_plain_container() {
             return Some(format!(
                 "create the container of {name} again with {new} in its URLs and its certificates, from \
                  the command that `docker-inspect-run {}` prints.",
@@ -250,7 +250,7 @@ impl<'a> ClusterView<'a> {
     ) -> Vec<String> {
         // RKE2 and k3s add the node's address themselves when they start.
         let distribution = self.observation.distribution();
-        let is_automatic = distribution.is_some_and(Distribution::joins_automatically);
+        let is_automatic = distribution.is_some_and(Distribution::renews_certificates_at_start);
         let needs_address = match role {
             CertificateRole::ApiServer => {
                 distribution == Some(Distribution::Kubeadm) && !is_loopback(&change.old)

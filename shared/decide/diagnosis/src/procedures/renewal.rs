@@ -26,7 +26,7 @@ impl<'a> ClusterView<'a> {
         let renews_at_start = self
             .observation
             .distribution()
-            .is_some_and(Distribution::joins_automatically);
+            .is_some_and(Distribution::renews_certificates_at_start);
         let expired = members.iter().copied().filter(|it| {
             self.may_have_expired_certificate(it) && !(renews_at_start && it.is_down())
         });

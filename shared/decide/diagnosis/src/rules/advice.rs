@@ -367,7 +367,7 @@ impl<'a> ClusterView<'a> {
     /// Whether a repair needs `--ssh`, because the current access method cannot act on the node.
     pub(super) fn needs_ssh(&self, member: &MemberView<'_>) -> bool {
         let distribution = self.observation.distribution();
-        let is_rke2_or_k3s = distribution.is_some_and(Distribution::joins_automatically);
+        let is_rke2_or_k3s = distribution.is_some_and(Distribution::has_rancher_server);
         match self.observation.access.via {
             Via::Ssh | Via::Docker => false,
             Via::Local => member.observed.process.is_none(),

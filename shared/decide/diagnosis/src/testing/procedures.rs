@@ -113,7 +113,7 @@ pub fn all(distribution: Option<Distribution>) -> Vec<(&'static str, Remedy)> {
         )
         .untested_on(distribution.name());
         let mut refusal = Refusal::from_remedy(RefusalId::NotOursToChange, "", own);
-        if distribution.joins_automatically() {
+        if distribution.has_rancher_server() {
             refusal.steps = restore_steps(distribution, "/var/snap shots/daily.zip");
         }
         all.push(("recovery", refusal_as_remedy(refusal)));

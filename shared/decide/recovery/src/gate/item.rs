@@ -2,6 +2,7 @@
 
 //! What an operation has found, before it is judged.
 
+use etcd_files::WalHistory;
 use etcd_files::contents::Facts;
 use etcd_files::inventory::Fate;
 
@@ -38,22 +39,15 @@ pub enum Reading {
         containment: Containment,
         unconfirmed_writes: usize,
     },
-    /// No comparison is needed.
-    Proved(Proof),
+    /// Nothing is at stake, so there is nothing to compare.
+    Exempt(Exemption),
 }
 
-/// Why nothing is lost with an item.
+/// Why an item holds no write that the operation must keep. None of these says that the kept data has its writes,
+/// which only a comparison can show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Proof {
+pub enum Exemption {
     NoData,
-    /// The kept history has each of its writes.
-    Contained,
-    /// The kept data has the same keys and values.
-    SameKeys,
-    /// The replayed log has every write that a quorum has stored.
-    QuorumLogs,
-    /// Its log begins with a restore of the kept data, and has no write.
-    Unused,
     /// A member that has never voted has only what the voters sent it.
     NeverVoted,
     /// It belongs to another cluster, and stays where it is.
@@ -89,6 +83,22 @@ impl Reading {
                 containment,
                 unconfirmed_writes: judgement.unconfirmed_writes,
             },
+        }
+    }
+
+    /// The result of a comparison of all keys and values, of which this many differ.
+    pub fn of_differing_keys(count: usize) -> Self {
+        Self::from(match count {
+            0 => Containment::Contained,
+            at_least => Containment::OwnWrites { at_least },
+        })
+    }
+
+    /// Judges files that a restore of the kept data has made, by their log. It must be whole, and have no write.
+    pub fn of_restored_log(history: Option<&WalHistory>) -> Self {
+        match history {
+            Some(log) if log.offset() == 0 && !log.has_writes() => Containment::Contained.into(),
+            _ => Self::NotCompared,
         }
     }
 

@@ -5,7 +5,7 @@
 use etcd_files::inventory::{Fate, Fingerprint};
 use serde::{Deserialize, Serialize};
 
-use super::{Files, Item, Proof, Reading};
+use super::{Files, Item, Exemption, Reading};
 use crate::containment::Containment;
 
 /// The data that remains.
@@ -25,7 +25,7 @@ pub enum Kept {
 pub enum Verdict {
     /// Nobody has looked at it yet. No consent covers that.
     Unaccounted,
-    Cleared(Proof),
+    Cleared,
     /// After compactions, nothing can prove that an ordinary damaged member has no write of its own. That is presumed
     /// only beside a working quorum, and only without a sign of a second history.
     Presumed,
@@ -93,7 +93,7 @@ impl Ledger {
         let blocks = |entry: &Entry| match entry.verdict {
             Verdict::Unaccounted => true,
             Verdict::NeedsConsent => consent != Consent::Loss,
-            Verdict::Cleared(_) | Verdict::Presumed | Verdict::Unknown => false,
+            Verdict::Cleared | Verdict::Presumed | Verdict::Unknown => false,
         };
         if self.entries.is_empty() || self.entries.iter().any(blocks) {
             return None;
@@ -117,7 +117,7 @@ impl Ledger {
         let mut notes = Vec::new();
         for entry in &self.entries {
             if let Files::Other { fate, .. } = entry.item.files
-                && !matches!(entry.verdict, Verdict::Cleared(_))
+                && !matches!(entry.verdict, Verdict::Cleared)
             {
                 let fate = if fate == Fate::SetAside {
                     "is set aside with the member's data"
@@ -152,7 +152,7 @@ impl Ledger {
     /// The worst result among the files of `member` that are set aside, for the journal.
     pub fn containment_of(&self, member: &str) -> Option<Containment> {
         let is_set_aside = |item: &Item| match (&item.files, &item.reading) {
-            (_, Reading::Unreached | Reading::Proved(Proof::NoData | Proof::GivenUp)) => false,
+            (_, Reading::Unreached | Reading::Exempt(Exemption::NoData | Exemption::GivenUp)) => false,
             (Files::Other { fate, .. }, _) => *fate == Fate::SetAside,
             _ => true,
         };
@@ -179,7 +179,7 @@ impl Entry {
         match (self.item.reading.clone(), self.verdict) {
             (Reading::Compared { containment, .. }, _) => containment,
             (Reading::Unreadable { reason, sign }, _) => Containment::Unknown { reason, sign },
-            (_, Verdict::Cleared(_)) => Containment::Contained,
+            (_, Verdict::Cleared) => Containment::Contained,
             _ => Containment::Unknown {
                 reason: "it was not compared".to_owned(),
                 sign: None,
@@ -192,7 +192,7 @@ fn verdict(item: &Item, kept: Kept) -> Verdict {
     let is_current = item.files == Files::Current;
     let (sign, needs_consent) = match &item.reading {
         Reading::NotCompared => return Verdict::Unaccounted,
-        Reading::Proved(proof) => return Verdict::Cleared(*proof),
+        Reading::Exempt(_) => return Verdict::Cleared,
         Reading::Unreached => (None, false),
         Reading::Unreadable { sign, .. } => match item.files {
             // A quorum vouches only for the files that its members use.
@@ -207,7 +207,7 @@ fn verdict(item: &Item, kept: Kept) -> Verdict {
             containment,
             unconfirmed_writes,
         } => match containment {
-            Containment::Contained => return Verdict::Cleared(Proof::Contained),
+            Containment::Contained => return Verdict::Cleared,
             Containment::OwnWrites { .. } => return Verdict::NeedsConsent,
             // Every copy from before a restore has a sign, so that alone counts only for the files in use.
             Containment::Unknown { sign, .. } => (
@@ -220,7 +220,7 @@ fn verdict(item: &Item, kept: Kept) -> Verdict {
     // Within one history, a quorum has every write that was acknowledged.
     match (sign, kept) {
         (None, Kept::RunningCluster) => Verdict::Presumed,
-        (None, Kept::CompleteLog) => Verdict::Cleared(Proof::QuorumLogs),
+        (None, Kept::CompleteLog) => Verdict::Cleared,
         _ if needs_consent => Verdict::NeedsConsent,
         _ => Verdict::Unknown,
     }

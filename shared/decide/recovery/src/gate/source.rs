@@ -4,28 +4,11 @@
 
 use planner::{Refusal, RefusalId};
 
-use super::{Clearance, Consent, Entry, Files, Item, Kept, Ledger, Proof, Reading, Verdict};
+use super::{Clearance, Consent, Entry, Files, Item, Kept, Ledger, Reading, Verdict};
 use crate::containment::Containment;
 use crate::{BaseData, Evidence, Loss, Source, Uncertainty};
 
 impl Evidence {
-    /// What is known of a member's current files without comparing them. `replayed` is the revision of the result.
-    pub fn reading_by_position(
-        &self,
-        member: usize,
-        source: Source,
-        replayed: Option<i64>,
-    ) -> Reading {
-        let member = &self.candidates[member];
-        if !member.presence.is_reached() {
-            Reading::Unreached
-        } else if member.has_sound_files && self.loss(source, replayed) == Loss::None {
-            Reading::Proved(Proof::QuorumLogs)
-        } else {
-            Reading::NotCompared
-        }
-    }
-
     /// Adds what was compared with `source`. Data that needs consent ends any claim that nothing is missing.
     pub fn add_items(&mut self, source: Source, items: Vec<Item>) {
         let ledger = Ledger::account(items.clone(), self.kept(source));

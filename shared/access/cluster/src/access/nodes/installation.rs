@@ -31,7 +31,7 @@ pub struct Installation {
 impl Installation {
     /// Returns `None` unless it is RKE2 or k3s, and its settings can be read.
     pub async fn rancher_server(&self, machine: &dyn Machine) -> Option<RancherServer> {
-        let distribution = self.distribution.filter(|it| it.joins_automatically())?;
+        let distribution = self.distribution.filter(|it| it.has_rancher_server())?;
         let unit = Unit::list(machine, &[self.unit.as_deref()?])
             .await
             .ok()?

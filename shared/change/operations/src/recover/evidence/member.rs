@@ -14,7 +14,7 @@ use machine::Machine;
 use member_manager::view::{NodeView, RuntimeState};
 use member_manager::{DataPaths, MemberManager, NodeRequest, OpenOutcome};
 use model::{
-    ListedMember, MemberId, MemberObservation, Observation, ProcessKind, ProcessObservation,
+    ListedMember, MemberId, MemberObservation, Observation, ProcessObservation,
     Version,
 };
 use planner::{Refusal, RefusalId};
@@ -174,7 +174,7 @@ impl Member {
             return Ok(());
         }
         let container = request.process.filter(|process| {
-            process.kind == ProcessKind::DockerContainer && !process.is_kubelet_managed()
+            process.is_plain_container()
         });
         // The node counts as unreachable without a machine or a Docker engine. The only other way to reach it
         // is the Kubernetes API, which does not work while its own etcd has no quorum.

@@ -15,7 +15,7 @@ use futures_util::future::join_all;
 use indicatif::ProgressBar;
 use model::ClusterId;
 use recovery::containment::{Circumstances, Containment, judge_conflicts, judge_skipped_entries};
-use recovery::gate::{Files, Item, Proof, Reading, Verdict};
+use recovery::gate::{Files, Item, Exemption, Reading, Verdict};
 use recovery::{BaseData, Evidence, Lineage, Source};
 use salvage::STAGED_DATABASE;
 
@@ -214,7 +214,7 @@ impl Gate<'_> {
         let mut lost = Vec::new();
         for (entry, data) in evidence.ledger(source).entries().iter().zip(files) {
             if entry.verdict == Verdict::NeedsConsent
-                || is_lossy_salvage && !matches!(entry.verdict, Verdict::Cleared(_))
+                || is_lossy_salvage && !matches!(entry.verdict, Verdict::Cleared)
             {
                 lost.extend(data);
             }
@@ -232,16 +232,14 @@ impl Gate<'_> {
         revision: Option<i64>,
     ) -> Found {
         let member = &self.members[at];
-        let mut item = Item::current(
-            member.name(),
-            evidence.reading_by_position(at, source, revision),
-        );
+        let mut item = Item::current(member.name(), Reading::Unreached);
         let data = self.data(at, Part::Both);
-        if !matches!(item.reading, Reading::NotCompared) {
+        if !evidence.candidates[at].presence.is_reached() {
             return (item, data);
         }
+        item.reading = Reading::NotCompared;
         let Some(data) = data else {
-            item.reading = Reading::Proved(Proof::NoData);
+            item.reading = Reading::Exempt(Exemption::NoData);
             return (item, None);
         };
         if source
@@ -252,12 +250,9 @@ impl Gate<'_> {
         {
             // Even the last entries of a log that cannot be replayed may have been acknowledged.
             item.reading = match data.difference(&kept.data).await {
-                Ok(found) => {
-                    match found.only_in_a.len() + found.different.len() + found.only_in_b.len() {
-                        0 => Reading::Proved(Proof::SameKeys),
-                        at_least => Containment::OwnWrites { at_least }.into(),
-                    }
-                }
+                Ok(found) => Reading::of_differing_keys(
+                    found.only_in_a.len() + found.different.len() + found.only_in_b.len(),
+                ),
                 Err(error) => unreadable(&error),
             };
         } else if source.log == Some(at)

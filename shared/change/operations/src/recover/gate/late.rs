@@ -10,7 +10,7 @@ use engine::journal::Event;
 use engine::{Failure, refuse};
 use etcd_files::inventory::Inventory;
 use planner::{Choice, Refusal, RefusalId};
-use recovery::gate::{Clearance, Consent, Files, Item, Kept, Ledger, Proof, Reading, Verdict};
+use recovery::gate::{Clearance, Consent, Files, Item, Kept, Ledger, Exemption, Reading, Verdict};
 
 use super::comparison::{Gate, Reference};
 use crate::member_files::files::{CopyDirectory, read_history};
@@ -34,12 +34,7 @@ impl Gate<'_> {
     ) -> Result<Option<Clearance>, ShownError> {
         let member = &self.members[self.record.first];
         let history = read_history(self.context, member.node_and_workspace()?.1, copies).await?;
-        let is_unused = history.is_some_and(|it| it.offset() == 0 && !it.has_writes());
-        let reading = if is_unused {
-            Reading::Proved(Proof::Unused)
-        } else {
-            Reading::NotCompared
-        };
+        let reading = Reading::of_restored_log(history.as_ref());
         let mut items = vec![Item::current(member.name(), reading)];
         if let Some(data) = &self.record.data {
             let (inventory, kept) = (
@@ -85,7 +80,7 @@ impl Gate<'_> {
         } else {
             // A release without receipts has judged these files, but no others.
             found.push((
-                Item::current(member.name(), Reading::Proved(Proof::GivenUp)),
+                Item::current(member.name(), Reading::Exempt(Exemption::GivenUp)),
                 None,
             ));
         }
@@ -97,11 +92,11 @@ impl Gate<'_> {
                 && let Ok(difference) = data.difference(&kept.data).await
             {
                 if difference.a.keys == 0 && difference.a.revision < difference.b.revision {
-                    item.reading = Reading::Proved(Proof::NoData);
+                    item.reading = Reading::Exempt(Exemption::NoData);
                 } else if difference.is_empty() && !difference.is_partial() {
-                    item.reading = Reading::Proved(Proof::SameKeys);
+                    item.reading = Reading::of_differing_keys(0);
                 } else if listed.iter().any(|it| it.has_keys_of(&difference)) {
-                    item.reading = Reading::Proved(Proof::GivenUp);
+                    item.reading = Reading::Exempt(Exemption::GivenUp);
                 } else {
                     new.push(difference);
                 }
@@ -195,7 +190,7 @@ impl Recovery {
         if ledger
             .entries()
             .iter()
-            .any(|it| !matches!(it.verdict, Verdict::Cleared(_)))
+            .any(|it| !matches!(it.verdict, Verdict::Cleared))
         {
             self.doubt_result(vec![name]);
         }

@@ -11,7 +11,7 @@ use recovery::Evidence;
 /// On RKE2 and k3s, the module `rancher` prepares the restore, unless Rancher owns the nodes.
 pub(crate) fn has_own_procedure(observation: &Observation) -> bool {
     match observation.distribution() {
-        Some(it) if it.joins_automatically() => observation.is_provisioned_by_rancher(),
+        Some(it) if it.has_rancher_server() => observation.is_provisioned_by_rancher(),
         _ => observation.procedures().recovery().is_some(),
     }
 }

@@ -2,7 +2,7 @@
 
 //! Reports missing precautions: etcd's corruption check, and a container's restart policy.
 
-use model::{ProcessKind, ProcessState};
+use model::{ProcessState};
 use planner::Need;
 
 use super::process;
@@ -68,8 +68,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let policy = etcd_process.restart_policy.as_deref().unwrap_or("always");
         // Skip the kubelet's containers, because the kubelet restarts them itself. If they had a restart
         // policy, Docker would also restart the old ones.
-        if etcd_process.kind == ProcessKind::DockerContainer
-            && !etcd_process.is_kubelet_managed()
+        if etcd_process.is_plain_container()
             && etcd_process.state == ProcessState::Running
             && !matches!(policy, "always" | "unless-stopped")
         {

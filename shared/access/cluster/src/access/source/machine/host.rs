@@ -85,7 +85,7 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
 async fn server_facts(machine: &dyn Machine, installation: &Installation) -> Option<ServerFacts> {
     let distribution = installation
         .distribution
-        .filter(|it| it.joins_automatically())?;
+        .filter(|it| it.has_rancher_server())?;
     let unit = Unit::list(machine, &[installation.unit.as_deref()?])
         .await
         .ok()?

@@ -284,7 +284,7 @@ async fn start_hazard(
     // The remaining hazard concerns only RKE2 and k3s, which join or create a cluster by themselves.
     let distribution = installation
         .distribution
-        .filter(|distribution| distribution.joins_automatically())?;
+        .filter(|distribution| distribution.has_rancher_server())?;
     let server = RancherServer::load(machine, distribution, Some(unit))
         .await
         .ok()?;

@@ -100,9 +100,7 @@ pub(crate) async fn log_lines(
     file: &str,
     pattern: &str,
 ) -> Result<Vec<String>, ScriptError> {
-    const SCRIPT: &str = r#"log=$({ journalctl -qb -o cat -n 5000 -u "$1"; } 2>/dev/null)
-if [ $? != 0 ] || [ -e "$2" ]; then [ -n "$log" ] || log=$(tail -n 5000 "$2") || exit; fi
-printf '%s\n' "$log" | grep -aE "$3" | tail -n 20"#;
+    const SCRIPT: &str = include_str!("evidence.sh");
     script_lines(machine, SCRIPT, &[unit, file, pattern]).await
 }
 

@@ -10,18 +10,14 @@ use model::{Break, Place, Setting, StartFault};
 use super::evidence::{ScriptError, script_lines};
 
 /// Prints `FILE:LINE:TEXT` for fstab and for the enabled mount units.
-const CONFIGURED: &str = r#"search() { [ ! -e "$2" ] || grep -Hn "$@" || [ $? = 1 ] || exit; }
-search . /etc/fstab
-for unit in /etc/systemd/system/*.wants/*.mount /etc/systemd/system/*.requires/*.mount; do search ^Where= "$unit"; done"#;
+const CONFIGURED: &str = include_str!("mounts_configured.sh");
 
 const ACTIVE: &str = "cut -d' ' -f2 /proc/self/mounts | grep -vE \
                       '^/(run|var/lib/kubelet)/.*[0-9a-f]{12}'";
 /// A link into a missing file system has no target, so it is resolved without one.
-pub(crate) const RESOLVE: &str = r#"[ $# = 0 ] || realpath -m -- "$@""#;
+pub(crate) const RESOLVE: &str = include_str!("mounts_resolve.sh");
 /// For each etcd that has a database open in the directory `$1`, prints whether it is the one in `$2`.
-const OPEN: &str = r#"for pid in $(pgrep -x etcd); do for fd in $(find /proc/$pid/fd -lname "${1%/}/member/snap/db"); do
-    [ $fd -ef "$2/member/snap/db" ] && echo same || echo other
-done; done"#;
+const OPEN: &str = include_str!("mounts_open.sh");
 
 /// `directories` are on the node, with the data directory first. `running_in` is a running etcd's name for that.
 pub(crate) async fn examine(

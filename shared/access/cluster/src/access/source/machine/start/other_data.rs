@@ -21,25 +21,7 @@ use crate::access::nodes::Installation;
 /// first log segment, or has the raft snapshot of term 1 that only a restore writes, or this tool has replaced it.
 /// Otherwise it prints `member` directories and separate logs. In another data directory, a renamed `member` is one
 /// that the operator has retired.
-const SEARCH: &str = r#"own=$1 log=$2 since=$3
-if [ -e "$own/member/snap/db" ] && ls "$log"/*.wal >&2; then
-    [ -e "$log/0000000000000000-0000000000000000.wal" ] || exit 0
-    ! ls "$own"/member/snap/0000000000000001-*.snap >&2 || exit 0
-    ! ls -d "$own"/member.before-*T*Z >&2 || exit 0
-fi
-member() {
-    [ -f "$1/snap/db" ] && ! [ "$1" -ef "$own/member" ] && ! { [ -e "$since" ] && [ "$1/snap/db" -nt "$since" ]; } &&
-        printf 'member %s/%s\n' "$(realpath "${1%/*}/")" "${1##*/}"
-}
-separate_log() { [ -d "$1" ] && ! [ "$1" -ef "$log" ] && set -- "$1" "$1"/*.wal && [ -f "$2" ] && printf 'log %s\n' "$(realpath "$1")"; }
-{
-    for d in "${own%/*}" "${own%/*}"/* "$own"/* /var/lib/etcd /var/lib/etcd/* /data/etcd /var/lib/rancher/*/server/db/etcd "$@"; do
-        member "$d/member"
-        separate_log "$d"
-    done
-    [ -z "$own" ] || for d in "$own"/member?* "${own%/*}"/member?*; do member "$d"; done
-    [ -z "$log" ] || for d in "${log%/*}"/* "$log"/*; do separate_log "$d"; done
-} | sort -u"#;
+const SEARCH: &str = include_str!("other_data_search.sh");
 
 /// Parts of the names under which this tool, RKE2 and k3s set data aside on purpose.
 const SET_ASIDE: [&str; 4] = [

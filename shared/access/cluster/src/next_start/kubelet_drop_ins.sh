@@ -1,0 +1,1 @@
+cd / && find "$1/" -name '*.conf' ! -type d
