@@ -24,7 +24,7 @@ use engine::journal::{load_runs, unfinished_runs};
 use engine::output::Format;
 use engine::presenter::Presenter;
 use engine::{Environment, Options, RepairProgress, Report, command};
-use operations::repair::{Performed, Work, perform};
+use operations::repair::{DATA_QUESTIONS, Performed, Work, perform};
 use planner::{Command, KeptData, Operation, Plan, Refusal, RefusalId, Step, StepKind};
 
 use self::answers::{Answers, work_of};
@@ -311,7 +311,7 @@ impl Repair {
                 if self
                     .refusals
                     .iter()
-                    .any(|it| matches!(it.id, RefusalId::MoreDataThanHere | RefusalId::LogDiffers))
+                    .any(|it| DATA_QUESTIONS.contains(&it.id))
                 {
                     let (kind, remedy) = step_after(&self.refusals, refused);
                     self.replace_first_step(&mut assessment.plan, kind, remedy);

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use crate::clock;
 use crate::programs::{self, Output, below_root, run_real};
+use crate::results::Input;
 use crate::streams::memory_file;
 use crate::world::{World, world};
 
@@ -80,10 +81,13 @@ pub fn failure(command: &str, errno: i32) -> Value {
 impl World {
     fn run_real_helper(&mut self, node: Node, commands: &[&[&str]], input: &[u8]) -> Output {
         let machine = self.machine(node);
-        let output = run_real(&mut command_for(&HELPER), &commands.join(&"--"), input, &machine.root);
-        if commands.iter().any(|it| !["stat", "tree", "read", "head", "probe"].contains(&it[0])) {
-            machine.note_changes();
+        let (words, root) = (commands.join(&"--"), machine.root.clone());
+        let run = || run_real(&mut command_for(&HELPER), &words, input, &root);
+        if commands.iter().all(|it| ["stat", "tree", "read", "head", "probe"].contains(&it[0])) {
+            return machine.results.get_or_run(words.join(" "), Input::Contents, run);
         }
+        let output = run();
+        machine.note_changes();
         output
     }
 
@@ -105,7 +109,8 @@ impl World {
             }
         }
         let input = below_root(&input, &machine.root);
-        run_real(&mut command_for(&INSPECTOR), arguments, input.as_bytes(), &machine.root)
+        let run = || run_real(&mut command_for(&INSPECTOR), arguments, input.as_bytes(), &machine.root);
+        machine.results.get_or_run(format!("{arguments:?}{input}"), Input::Contents, run)
     }
 
     fn answer(&mut self, node: Node, command: &[&str]) -> Output {

@@ -12,6 +12,7 @@ mod helper;
 mod node;
 mod port;
 mod programs;
+mod results;
 mod search;
 mod site;
 mod streams;
@@ -25,6 +26,9 @@ use clap::Parser;
 use incidents::script::Script;
 use incidents::simulated::IMPOSSIBLE;
 use incidents::{Fault, Incident, generator};
+use rustix::process::{Resource, Rlimit, setrlimit};
+
+const MAX_PROCESSOR_SECONDS: u64 = 30;
 
 /// Play incidents on a simulated etcd cluster
 #[derive(Parser)]
@@ -72,6 +76,9 @@ fn play(path: &Path) -> Result<(), Fault> {
         let _ = std::fs::remove_dir_all(&leftovers);
         std::process::exit(1);
     }));
+    // A command that never ends must not block a search.
+    let limit = Rlimit { current: Some(MAX_PROCESSOR_SECONDS), maximum: Some(MAX_PROCESSOR_SECONDS) };
+    setrlimit(Resource::Cpu, limit).unwrap();
     clock::begin();
     workstation::install(&directory.path().join("home"));
     // The leader differs between set-ups, but stays the same while a script is shrunk.

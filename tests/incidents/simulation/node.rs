@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! A node: a directory that stands for its root, and the state of systemd's unit for etcd.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use incidents::site::{DATA_DIR, SETTINGS_FILE};
 
 use crate::clock;
 use crate::etcd::{Pid, Settings};
-use crate::programs::Output;
+use crate::results::Results;
 
 pub const UNIT_FILE: &str = "/etc/systemd/system/etcd.service";
 pub const ETCD: &str = "/usr/bin/etcd";
@@ -40,8 +40,7 @@ pub struct Machine {
     pub journal: Vec<(Duration, String)>,
     /// The inode on which a node helper holds the database's lock.
     pub locked_inode: Option<u64>,
-    /// The results of shell scripts since a file was last created, renamed or removed.
-    pub script_results: HashMap<Vec<String>, Output>,
+    pub results: Results,
 }
 
 pub fn address(node: Node) -> String {
@@ -70,7 +69,7 @@ impl Machine {
             drop_ins: BTreeMap::new(),
             journal: Vec::new(),
             locked_inode: None,
-            script_results: HashMap::new(),
+            results: Results::default(),
         };
         let (client, peer) = (format!("http://{}:2379", address(node)), peer_url(node));
         let mut settings = format!(
@@ -113,8 +112,8 @@ impl Machine {
 
     /// Must follow every change to the files that etcd has not made.
     pub fn note_changes(&mut self) {
-        self.script_results.clear();
-        for directory in ["/etc", "/var/lib"] {
+        self.results.note_change();
+        for directory in ["/etc", DATA_DIR] {
             use_simulated_times(&self.path(directory));
         }
     }

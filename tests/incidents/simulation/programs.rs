@@ -13,6 +13,7 @@ use incidents::script::{Control, Node, Release};
 use crate::clock;
 use crate::etcd::{Pid, restore_snapshot};
 use crate::node::{ETCD, ETCDCTL, UNIT_FILE, address};
+use crate::results::Input;
 use crate::workstation::keeping_quorum;
 use crate::world::{TICK, World, world};
 
@@ -151,7 +152,7 @@ impl World {
                 let calls = root.join("calls");
                 let script = format!("{RECORD_CALLS}{script}");
                 let arguments = [&["-c", &script], arguments].concat();
-                let output = run_real(Command::new("sh").env("CALLS", &calls), &arguments, &[], &root);
+                let output = run_real(Command::new("/bin/sh").env("CALLS", &calls), &arguments, &[], &root);
                 machine.note_changes();
                 for call in fs::read_to_string(&calls).unwrap_or_default().lines() {
                     self.run(node, &Vec::from_iter(call.split(' ')));
@@ -159,15 +160,16 @@ impl World {
                 let _ = fs::remove_file(calls);
                 output
             }
-            ["sh", ref arguments @ ..] => {
-                let key = Vec::from_iter(words.iter().map(|it| (*it).to_owned()));
-                let run = || run_real(&mut Command::new("sh"), arguments, &[], &root);
-                machine.script_results.entry(key).or_insert_with(run).clone()
+            ["sh", "-c", script, ..] => {
+                let input = if script.contains("member") { Input::Names } else { Input::Nothing };
+                let run = || run_real(&mut Command::new("/bin/sh"), &words[1..], &[], &root);
+                machine.results.get_or_run(words.join(" "), input, run)
             }
             ["mkdir", "-p", ref arguments @ ..] => {
                 for path in arguments.iter().filter(|it| it.starts_with('/')) {
                     fs::create_dir_all(machine.path(path)).unwrap();
                 }
+                machine.results.note_change();
                 Output::default()
             }
             ["grep", "-rlE", ..] => Output::of(format!("{UNIT_FILE}\n")),

@@ -11,7 +11,13 @@ use incidents::{Fault, generator};
 
 pub fn run(seeds: RangeInclusive<u64>) -> ExitCode {
     let (program, began) = (std::env::current_exe().unwrap(), Instant::now());
-    let results = in_parallel(seeds, |seed| (seed, play(&program, &generator::incident(seed)).result));
+    let results = in_parallel(seeds, |seed| {
+        let result = play(&program, &generator::incident(seed)).result;
+        if let Err(fault @ Fault::Violation(_)) = &result {
+            eprintln!("seed {seed}: {}", fault.to_string().lines().next().unwrap_or_default());
+        }
+        (seed, result)
+    });
     let (mut passed, mut impossible) = (0, 0);
     let mut violations: BTreeMap<String, Vec<u64>> = BTreeMap::new();
     for (seed, result) in results {

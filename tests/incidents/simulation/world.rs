@@ -10,11 +10,12 @@ use std::time::Duration;
 use etcd_client::proto as pb;
 use incidents::ledger::Ledger;
 use incidents::script::{Cluster, Control, Node};
+use incidents::site::DATA_DIR;
 use prost::Message as _;
 
 use crate::clock;
 use crate::etcd::{Call, Exit, Network, Pid, Progress, Settings};
-use crate::node::{Machine, UnitState};
+use crate::node::{Machine, UnitState, use_simulated_times};
 
 pub const TICK: Duration = Duration::from_millis(250);
 const RESTART_DELAY: Duration = Duration::from_secs(5);
@@ -123,7 +124,7 @@ impl World {
     }
 
     pub fn spawn(&mut self, settings: Settings, log: &mut Vec<String>) -> Result<Pid, Exit> {
-        self.machine(settings.node).script_results.clear();
+        self.machine(settings.node).results.note_change();
         let server = self.network.start(settings, log)?;
         self.next_pid += 1;
         self.network.servers.insert(Pid(self.next_pid), server);
@@ -137,7 +138,6 @@ impl World {
             let machine = self.machine(server.settings.node);
             if machine.state == UnitState::Running(pid) {
                 machine.log(server.log);
-                machine.script_results.clear();
                 fs::remove_dir_all(machine.path(&format!("/proc/{}", pid.0))).unwrap();
             }
         }
@@ -167,7 +167,7 @@ impl World {
             }
             Err(exit) => self.end_unit(node, exit),
         }
-        self.machine(node).note_changes();
+        use_simulated_times(&self.machine(node).path(DATA_DIR).join("member"));
         true
     }
 

@@ -125,6 +125,7 @@ impl<S: Site> Incident<S> {
     pub(crate) fn follow(&mut self, choice: usize) -> Result<(), Fault> {
         self.last_output = Output::default();
         for _ in 0..MAX_COMMANDS {
+            let earlier = self.last_output.text.clone();
             let choices = self.choices();
             if !choices.is_empty() {
                 self.run_printed(&choices[choice.min(choices.len() - 1)])?;
@@ -138,6 +139,9 @@ impl<S: Site> Incident<S> {
             }
             if self.last_output.code == 0 && self.is_whole() {
                 return self.check_result();
+            }
+            if self.last_output.text == earlier && self.disconnected.is_empty() {
+                break;
             }
         }
         ensure(false, "the printed commands do not end the incident")

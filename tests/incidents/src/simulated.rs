@@ -36,7 +36,8 @@ pub fn play(program: &Path, script: &Script) -> Played {
         result: match output.status.code() {
             Some(0) => Ok(()),
             Some(code) if code == i32::from(IMPOSSIBLE) => Err(Fault::Impossible(cause)),
-            _ => Err(Fault::Violation(cause)),
+            Some(_) => Err(Fault::Violation(cause)),
+            None => Err(Fault::Violation("the incident did not end".to_owned())),
         },
     }
 }

@@ -108,17 +108,22 @@ pub struct Halted {
     pub refusals: Vec<Refusal>,
 }
 
-/// Runs an operation that the user has confirmed. Prints nothing to stdout.
-pub async fn perform<O: Operation>(operation: &mut O) -> Result<Report, Halted> {
-    interruptible(operation, run::execute)
-        .await
-        .map_err(|halt| Halted {
-            refusals: match &halt.failure {
-                Failure::Refused(all) => all.clone(),
-                _ => Vec::new(),
-            },
-            exit_code: report_halt(operation, halt),
-        })
+/// Runs an operation that the user has confirmed. Prints nothing to stdout. The choices of the refusals in `asked` are
+/// not printed, because the caller turns them into a question.
+pub async fn perform<O: Operation>(operation: &mut O, asked: &[RefusalId]) -> Result<Report, Halted> {
+    let mut halt = match interruptible(operation, run::execute).await {
+        Ok(report) => return Ok(report),
+        Err(halt) => halt,
+    };
+    let mut refusals = Vec::new();
+    if let Failure::Refused(shown) = &mut halt.failure {
+        refusals.clone_from(shown);
+        for refusal in shown.iter_mut().filter(|it| asked.contains(&it.id)) {
+            refusal.choices.clear();
+        }
+    }
+    let exit_code = report_halt(operation, halt);
+    Err(Halted { exit_code, refusals })
 }
 
 /// Asks for confirmation unless `yes` is set, and then undoes an unfinished run.
@@ -187,7 +192,7 @@ pub async fn ask(
 
 async fn execute<O: Operation>(operation: &mut O, format: Format) -> Result<u8, ShownError> {
     let began = Instant::now();
-    let report = match perform(operation).await {
+    let report = match perform(operation, &[]).await {
         Ok(report) => report,
         Err(halted) => return Ok(halted.exit_code),
     };

@@ -8,7 +8,7 @@ use engine::interrupt::cancel_on_interrupt;
 use engine::journal::Run;
 use engine::presenter::{Consent, Presenter};
 use engine::{Environment, Plan, Report};
-use planner::{KeptData, Operation, Refusal};
+use planner::{KeptData, Operation, Refusal, RefusalId};
 
 use crate::data_choice;
 use crate::defrag::Defrag;
@@ -40,6 +40,9 @@ impl Work {
         )
     }
 }
+
+/// The refusals during an operation that a repair turns into its question about which data to keep.
+pub const DATA_QUESTIONS: [RefusalId; 2] = [RefusalId::MoreDataThanHere, RefusalId::LogDiffers];
 
 pub enum Performed {
     Done(Box<Report>),
@@ -239,7 +242,7 @@ impl Reviewed {
         if !self.presenter.review(&plan, self.consent).await? {
             return Ok(Performed::Declined);
         }
-        Ok(match Box::pin(command::perform(operation)).await {
+        Ok(match Box::pin(command::perform(operation, &DATA_QUESTIONS)).await {
             Ok(report) => Performed::Done(Box::new(report)),
             Err(halted) => Performed::Halted(halted),
         })

@@ -50,6 +50,9 @@ pub struct V2Request {
     pub path: String,
     #[prost(string, tag = "4")]
     pub value: String,
+    /// etcd writes even an unset field, so that the request never decodes as one of the v3 API.
+    #[prost(bool, required, tag = "10")]
+    pub waits: bool,
 }
 
 #[derive(Message)]

@@ -171,7 +171,7 @@ impl Network {
 
     fn propose_v2(&mut self, pid: Pid, path: String, value: String) {
         let (id, method) = (self.server(pid).await_request(), "PUT".to_owned());
-        let data = V2Request { id, method, path, value }.encode_to_vec();
+        let data = V2Request { id, method, path, value, waits: false }.encode_to_vec();
         self.propose(pid, Entry { data, ..Entry::default() });
     }
 

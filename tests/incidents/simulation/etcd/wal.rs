@@ -127,6 +127,7 @@ impl Snapshot {
 }
 
 pub fn touch(file: &File) {
+    crate::results::note_write();
     file.set_modified(clock::system_time(clock::now())).unwrap();
 }
 

@@ -407,7 +407,7 @@ fn add_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
     // Neither can be replaced while the other is down, and this run has already begun.
     if candidate.is_resumed
         && healthy >= candidate.view.quorum.quorum
-        && unhealthy().all(|m| m.has_lost_its_data() && candidate.is_removable(m))
+        && unhealthy().all(|m| candidate.view.needs_new_data(m) && candidate.is_removable(m))
     {
         let operation = planner::Operation::Replace {
             member: candidate.target.name.clone(),

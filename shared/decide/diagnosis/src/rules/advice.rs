@@ -292,8 +292,8 @@ impl<'a> ClusterView<'a> {
     }
 
     /// Returns the text and commands that replace several members together. Older releases need this, because
-    /// they add no member while another is down. Returns `None` unless the other unhealthy voters have all
-    /// lost their data and nothing else blocks it. `blocked` is the refused replacement of one of them.
+    /// they add no member while another is down. Returns `None` unless the other unhealthy voters all
+    /// need new data and nothing else blocks it. `blocked` is the refused replacement of one of them.
     fn joint_replacement(&self, blocked: &Candidate<'_>) -> Option<(String, Vec<Command>)> {
         // A distribution that manages the members would undo it.
         if blocked.managed_by().is_some() {
@@ -301,13 +301,16 @@ impl<'a> ClusterView<'a> {
         }
         let member = blocked.member()?;
         let mut broken: Vec<_> = blocked.unhealthy_voters().collect();
-        if !broken.iter().all(|m| m.has_lost_its_data()) {
+        if !broken.iter().all(|m| self.needs_new_data(m)) {
             return None;
         }
         broken.push(member);
-        // A member that still has its data comes first, so that `--also-remove` names only the others.
+        // A member that still has its data comes first, so that it is compared before any member is removed.
         // Sorting by label gives every member's finding the same commands.
-        broken.sort_by_key(|m| (m.has_lost_its_data(), m.label()));
+        broken.sort_by_key(|m| {
+            let hazard = self.start_safety(m).hazard();
+            (self.needs_new_data(m), hazard != Some(Hazard::Ahead), m.label())
+        });
         let (target, rest) = broken.split_first()?;
         let mut candidate = self.candidate(target);
         candidate.also_remove = rest.iter().map(|m| m.cli_name()).collect();

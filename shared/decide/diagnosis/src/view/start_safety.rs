@@ -62,6 +62,18 @@ impl ClusterView<'_> {
         doubt.map_or(StartSafety::Safe, |doubt| StartSafety::Unknown { doubt })
     }
 
+    /// Whether its log or its files show that it can only return with the cluster's data in place of its own.
+    pub(crate) fn needs_new_data(&self, member: &MemberView<'_>) -> bool {
+        use Hazard::*;
+        member.has_lost_its_data()
+            || match self.start_safety(member).hazard() {
+                Some(NoData | Forced | OtherIdentity | NewLog | Ahead | DataDiffers | Damaged) => {
+                    member.is_down()
+                }
+                Some(Misplaced | Displaced | ForceFlag | Blocked | Outside) | None => false,
+            }
+    }
+
     pub fn must_stay_stopped(&self, member: &MemberView<'_>) -> bool {
         self.start_safety(member).must_stay_stopped()
     }

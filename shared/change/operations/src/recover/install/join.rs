@@ -154,8 +154,27 @@ impl Recovery {
         Ok(())
     }
 
+    /// Starts the members of the new cluster that have stopped since they joined it, such as after a reboot. Nothing
+    /// else may start them until the recovery is finished, and it cannot go on without their quorum.
+    async fn start_stopped_members(&mut self) -> Result<(), Failure> {
+        if self.resumed_in.is_none() {
+            return Ok(());
+        }
+        self.refresh_nodes().await?;
+        for (position, member) in self.members.iter().enumerate() {
+            if let Some(node) = member.node.as_ref().filter(|_| member.record.has_joined)
+                && node.view.runtime == RuntimeState::Stopped
+                && self.has_new_data(node)
+            {
+                node.manager.start(&self.definition(position)?).await?;
+            }
+        }
+        Ok(())
+    }
+
     /// Adds one member to the new cluster, with the steps of a replacement.
     pub(crate) async fn join(&mut self, position: usize) -> Result<(), Failure> {
+        self.start_stopped_members().await?;
         let mut options = self.context.options.clone();
         // Keep the snapshot directory, whose default would change with `runs_dir`.
         options.choices.snapshot_dir = Some(options.snapshot_dir());
