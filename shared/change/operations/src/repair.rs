@@ -104,13 +104,13 @@ pub async fn perform(
                 .clone_from(also_remove);
             driver.replace(environment, member).await
         }
-        Work::Rejoin(member) => driver.replace(environment, member).await,
+        Work::Rejoin(member) => driver.replace_as_answered(environment, member).await,
         Work::Keep(KeptData::Cluster {
             replaced,
             overrides,
         }) => {
             environment.options.choices.overridden.extend(overrides);
-            driver.replace(environment, replaced).await
+            driver.replace_as_answered(environment, replaced).await
         }
         Work::Keep(KeptData::Newest {
             salvage,
@@ -201,6 +201,28 @@ impl Driver for Reviewed {
 }
 
 impl Reviewed {
+    /// Replaces the member of an answer. If etcd adds no member until others are removed too, it shows that plan,
+    /// because the answer would no longer apply to a later step.
+    async fn replace_as_answered(
+        self,
+        mut environment: Environment,
+        member: &str,
+    ) -> Result<Performed, ShownError> {
+        let performed = self.replace(environment.clone(), member).await?;
+        let Performed::Refused(refusals) = &performed else {
+            return Ok(performed);
+        };
+        for command in refusals.iter().flat_map(|it| &it.commands) {
+            if let Some(Operation::Replace { also_remove, .. }) = command.operation()
+                && !also_remove.is_empty()
+            {
+                environment.options.choices.also_remove.clone_from(also_remove);
+                return self.replace(environment, member).await;
+            }
+        }
+        Ok(performed)
+    }
+
     async fn replace(
         self,
         environment: Environment,

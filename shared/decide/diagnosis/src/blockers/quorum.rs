@@ -404,9 +404,8 @@ fn add_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
         "etcd {version} adds a member only while {needed} voting members are connected; not \
          healthy: {names}"
     );
-    // Neither can be replaced while the other is down, and this run has already begun.
-    if candidate.is_resumed
-        && healthy >= candidate.view.quorum.quorum
+    // Neither can be replaced while the other is down.
+    if healthy >= candidate.view.quorum.quorum
         && unhealthy().all(|m| candidate.view.needs_new_data(m) && candidate.is_removable(m))
     {
         let operation = planner::Operation::Replace {

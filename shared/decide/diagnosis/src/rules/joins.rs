@@ -125,14 +125,7 @@ impl ClusterView<'_> {
                 "etcd is installed there without data, and it is not in the member list",
             );
         }
-        // The settings of the first members of a grown cluster omit those that joined later, but their files do not.
-        let stored = member.storage().and_then(|it| it.raft.as_ref());
-        let is_listed = |peer: &model::ListedMember| {
-            self.listed().any(|(entry, _)| entry.peer_urls == peer.peer_urls)
-        };
-        if peers != InitialPeers::SomeAreMembers
-            && stored.is_some_and(|raft| raft.members.iter().any(is_listed))
-        {
+        if peers != InitialPeers::SomeAreMembers && self.has_stored_a_listed_peer(member) {
             return Some("its data lists members of this cluster, but it is not in the member list");
         }
         // It may have data, so its `--initial-cluster` must name current members. That of a founding member names

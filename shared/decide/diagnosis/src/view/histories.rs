@@ -67,10 +67,19 @@ impl<'v> History<'v> {
 }
 
 impl<'a> ClusterView<'a> {
-    /// Whether the member is *related*: it is listed, or a listed member's configured peer.
+    /// Whether the member is *related*: it is listed, or its settings or its files have a listed member as a peer.
     pub(crate) fn is_related(&self, member: &MemberView<'_>) -> bool {
         let mut listed = self.listed();
-        member.listed().is_some() || listed.any(|(_, m)| self.are_configured_as_peers(member, m))
+        member.listed().is_some()
+            || listed.any(|(_, m)| self.are_configured_as_peers(member, m))
+            || self.has_stored_a_listed_peer(member)
+    }
+
+    /// The settings of the first members of a grown cluster omit those that joined later, but their files do not.
+    pub(crate) fn has_stored_a_listed_peer(&self, member: &MemberView<'_>) -> bool {
+        let stored = member.storage().and_then(|it| it.raft.as_ref());
+        let mut peers = stored.iter().flat_map(|raft| &raft.members);
+        peers.any(|peer| self.listed().any(|(entry, _)| entry.peer_urls == peer.peer_urls))
     }
 
     /// The histories that hold any data, the highest revision first.
