@@ -50,7 +50,8 @@ fn a_renamed_member_directory_is_recovered_alike() {
 /// `INCIDENT_RELEASES` lists the etcd releases to use in place of each script's own.
 #[test]
 fn every_script_ends_as_in_the_simulation() {
-    let list = |name| std::env::var(name).map(|it| Vec::from_iter(it.split(',').map(str::to_owned)));
+    let list =
+        |name| std::env::var(name).map(|it| Vec::from_iter(it.split(',').map(str::to_owned)));
     let mut selected = scripts();
     if let Ok(wanted) = list("INCIDENT_SCRIPTS") {
         selected.retain(|(name, _)| wanted.iter().any(|it| name.starts_with(it)));
@@ -61,7 +62,9 @@ fn every_script_ends_as_in_the_simulation() {
     }
     let mut cases = Vec::new();
     for (name, mut script) in selected {
-        for release in list("INCIDENT_RELEASES").unwrap_or(vec![script.cluster.release.version().to_owned()]) {
+        for release in
+            list("INCIDENT_RELEASES").unwrap_or(vec![script.cluster.release.version().to_owned()])
+        {
             script.cluster.release = release.parse().unwrap();
             cases.push((format!("{name} on {release}"), script.clone()));
         }

@@ -18,7 +18,8 @@ use lab::{Connection, Run, Running, ServiceLab, User};
 use serde_json::Value;
 
 /// A plain `systemctl stop` sends SIGTERM first, on which etcd commits its database.
-const KILL: &str = "systemctl kill -s KILL etcd || true; systemctl stop etcd; systemctl reset-failed";
+const KILL: &str =
+    "systemctl kill -s KILL etcd || true; systemctl stop etcd; systemctl reset-failed";
 const ALONE_URL: &str = "http://127.0.0.1:12379";
 
 pub struct Real {
@@ -45,34 +46,64 @@ impl Real {
         let lab = start(name, cluster.size, release.clone(), &script).unwrap();
         let access = Vec::from_iter(cluster.nodes().map(|node| format!("--ssh {node}")));
         let user = User::new(access.join(" "), &lab.directory().join("bin")).timeouts("2s", "3s");
-        Self { paused: None, writer: None, release, lab, user }
+        Self {
+            paused: None,
+            writer: None,
+            release,
+            lab,
+            user,
+        }
     }
 
     /// Runs a script in the node's data directory.
     pub fn shell(&self, node: Node, script: &str) -> String {
-        self.lab.shell(node.0, &format!("cd {DATA_DIR}; {script}")).unwrap()
+        self.lab
+            .shell(node.0, &format!("cd {DATA_DIR}; {script}"))
+            .unwrap()
     }
 
     fn etcdctl(&self, server: Server) -> Run {
         let etcdctl = match server {
             Server::Service(node) => self.lab.etcdctl(node.0),
-            Server::Alone(node) => self.lab.node(node.0).run(["etcdctl", "--endpoints", ALONE_URL]).unwrap(),
+            Server::Alone(node) => self
+                .lab
+                .node(node.0)
+                .run(["etcdctl", "--endpoints", ALONE_URL])
+                .unwrap(),
         };
         etcdctl.args(["--dial-timeout=3s", "--command-timeout=3s"])
     }
 }
 
 fn merged(output: lab::Output) -> Output {
-    Output { text: output.text(), code: output.code.unwrap_or(-1) }
+    Output {
+        text: output.text(),
+        code: output.code.unwrap_or(-1),
+    }
 }
 
 /// The input of `etcdctl txn`.
 fn transaction_text(transaction: &Transaction) -> String {
     let mut text = String::new();
-    text.extend(transaction.condition.iter().map(|(key, at)| format!("mod({key:?}) = \"{at}\"\n")));
+    text.extend(
+        transaction
+            .condition
+            .iter()
+            .map(|(key, at)| format!("mod({key:?}) = \"{at}\"\n")),
+    );
     text.push('\n');
-    text.extend(transaction.puts.iter().map(|(key, value)| format!("put {key} {value}\n")));
-    text.extend(transaction.deletions.iter().map(|key| format!("del {key}\n")));
+    text.extend(
+        transaction
+            .puts
+            .iter()
+            .map(|(key, value)| format!("put {key} {value}\n")),
+    );
+    text.extend(
+        transaction
+            .deletions
+            .iter()
+            .map(|key| format!("del {key}\n")),
+    );
     text + "\n\n"
 }
 
@@ -109,21 +140,34 @@ impl Site for Real {
 
     fn set_link(&mut self, node: Node, link: Link) {
         let state = if link == Link::Up { "up" } else { "down" };
-        self.lab.node(node.0).in_network(["ip", "link", "set", "eth0", state]).succeed();
+        self.lab
+            .node(node.0)
+            .in_network(["ip", "link", "set", "eth0", state])
+            .succeed();
     }
 
     fn is_running(&mut self, node: Node) -> bool {
-        self.shell(node, "systemctl show --value -p MainPID etcd").trim() != "0"
+        self.shell(node, "systemctl show --value -p MainPID etcd")
+            .trim()
+            != "0"
     }
 
     fn restore(&mut self, node: Node, nodes: &[Node], snapshot: &Path, directory: &str) {
-        let peers = Vec::from_iter(nodes.iter().map(|it| format!("{it}={}", self.peer_url(*it))));
+        let peers = Vec::from_iter(
+            nodes
+                .iter()
+                .map(|it| format!("{it}={}", self.peer_url(*it))),
+        );
         let binaries = EtcdBinaries::of(&self.release).unwrap();
         Run::new(binaries.etcdutl.unwrap_or(binaries.etcdctl))
             .args(["snapshot", "restore", "--name", &node.to_string()])
             .args(["--initial-cluster", &peers.join(",")])
             .args(["--initial-advertise-peer-urls", &self.peer_url(node)])
-            .args([Path::new("--data-dir"), &self.path(node, directory), snapshot])
+            .args([
+                Path::new("--data-dir"),
+                &self.path(node, directory),
+                snapshot,
+            ])
             .succeed();
     }
 
@@ -139,16 +183,31 @@ impl Site for Real {
     }
 
     fn read(&mut self, server: Server) -> Result<Keys, String> {
-        let text = self.etcdctl(server).args(["get", "--prefix", PREFIX, "-wjson"]).attempt()?;
+        let text = self
+            .etcdctl(server)
+            .args(["get", "--prefix", PREFIX, "-wjson"])
+            .attempt()?;
         let response: Value = text.parse().unwrap();
-        let decode = |value: &Value| String::from_utf8(STANDARD.decode(value.as_str().unwrap()).unwrap()).unwrap();
-        let values = lab::items_if_any(&response["kvs"])
-            .map(|it| (decode(&it["key"]), (decode(&it["value"]), it["mod_revision"].as_i64().unwrap())));
-        Ok(Keys { revision: response["header"]["revision"].as_i64().unwrap(), values: values.collect() })
+        let decode = |value: &Value| {
+            String::from_utf8(STANDARD.decode(value.as_str().unwrap()).unwrap()).unwrap()
+        };
+        let values = lab::items_if_any(&response["kvs"]).map(|it| {
+            (
+                decode(&it["key"]),
+                (decode(&it["value"]), it["mod_revision"].as_i64().unwrap()),
+            )
+        });
+        Ok(Keys {
+            revision: response["header"]["revision"].as_i64().unwrap(),
+            values: values.collect(),
+        })
     }
 
     fn members(&mut self, node: Node) -> Result<Vec<Member>, String> {
-        let text = self.etcdctl(Server::Service(node)).args(["member", "list", "-wjson"]).attempt()?;
+        let text = self
+            .etcdctl(Server::Service(node))
+            .args(["member", "list", "-wjson"])
+            .attempt()?;
         let response: Value = text.parse().unwrap();
         let member = |it: &Value| Member {
             id: it["ID"].as_u64().unwrap(),
@@ -161,29 +220,46 @@ impl Site for Real {
 
     fn change(&mut self, server: Server, change: &Change) -> Result<(), String> {
         let etcdctl = self.etcdctl(server);
-        let add = |node: &Node| ["member".to_owned(), "add".to_owned(), node.to_string(), format!("--peer-urls={}", self.peer_url(*node))];
+        let add = |node: &Node| {
+            [
+                "member".to_owned(),
+                "add".to_owned(),
+                node.to_string(),
+                format!("--peer-urls={}", self.peer_url(*node)),
+            ]
+        };
         let command = match change {
             Change::Write(transaction) => etcdctl.arg("txn").input(transaction_text(transaction)),
-            Change::Compact(revision) => etcdctl.args(["compact", "--physical", &revision.to_string()]),
+            Change::Compact(revision) => {
+                etcdctl.args(["compact", "--physical", &revision.to_string()])
+            }
             Change::ListAlarms => etcdctl.args(["alarm", "list"]),
             Change::GrantAndRevokeLease => {
                 let granted = etcdctl.args(["lease", "grant", "3600"]).attempt()?;
-                self.etcdctl(server).args(["lease", "revoke", granted.split(' ').nth(1).unwrap()])
+                self.etcdctl(server)
+                    .args(["lease", "revoke", granted.split(' ').nth(1).unwrap()])
             }
             Change::AddVoter(node) => etcdctl.args(add(node)),
             Change::AddLearner(node) => etcdctl.args(add(node)).arg("--learner"),
             Change::Remove(id) => etcdctl.args(["member", "remove", &format!("{id:x}")]),
         };
-        lab::require(!command.attempt()?.starts_with("FAILURE"), "the condition is false")
+        lab::require(
+            !command.attempt()?.starts_with("FAILURE"),
+            "the condition is false",
+        )
     }
 
     fn save_snapshot(&mut self, node: Node, path: &Path) -> Result<(), String> {
-        let save = self.etcdctl(Server::Service(node)).args(["snapshot", "save"]);
+        let save = self
+            .etcdctl(Server::Service(node))
+            .args(["snapshot", "save"]);
         save.arg(path).attempt().map(drop)
     }
 
     fn start_writer(&mut self, ledger: &Ledger) {
-        let connect = |node: &lab::Node| Connection::new(&node.client_url(), &self.lab.client_files()).unwrap();
+        let connect = |node: &lab::Node| {
+            Connection::new(&node.client_url(), &self.lab.client_files()).unwrap()
+        };
         let mut clients = Vec::from_iter(self.lab.nodes().iter().map(connect));
         let (ledger, stop) = (ledger.clone(), Arc::new(AtomicBool::new(false)));
         let is_stopped = Arc::clone(&stop);

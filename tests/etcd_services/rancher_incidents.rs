@@ -8,9 +8,7 @@ use lab::Style::K3s;
 use lab::{Output, Writers, assert_contains, assert_lacks, health_binary, printed_commands};
 
 use crate::operator::{Operator, REPLACE};
-use crate::rancher_faults::{
-    follow_restore_steps, ids, lose_two_members, run_printed,
-};
+use crate::rancher_faults::{follow_restore_steps, ids, lose_two_members, run_printed};
 
 const UNIT_FILE: &str = "/etc/systemd/system/k3s.service";
 
@@ -81,12 +79,16 @@ fn the_wiped_first_server_rejoins(operator: &Operator, seconds_down: u32) {
         0,
         &format!("systemctl stop k3s; rm -r /var/lib/rancher/k3s/server/db; sleep {seconds_down}; systemctl start --no-block k3s"),
     );
-    lab::within("a finding that names the wipe", Duration::from_secs(60), || {
-        let report = operator.health();
-        let is_named = ids(&report).contains(&"split-cluster")
-            || report["findings"][0].to_string().contains("was wiped");
-        lab::require(is_named, &format!("{:#}", report["findings"]))
-    });
+    lab::within(
+        "a finding that names the wipe",
+        Duration::from_secs(60),
+        || {
+            let report = operator.health();
+            let is_named = ids(&report).contains(&"split-cluster")
+                || report["findings"][0].to_string().contains("was wiped");
+            lab::require(is_named, &format!("{:#}", report["findings"]))
+        },
+    );
     let output = Output::of(&mut operator.command(REPLACE, "repair --ssh n2 --yes"));
     let text = output.text();
     println!("{text}");

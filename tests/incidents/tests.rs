@@ -33,7 +33,14 @@ mod incidents {
 
     #[test]
     fn generated_incidents_keep_the_promises() {
-        let search = Command::new(PROGRAM).args(["search", "0", "199"]).output().unwrap();
-        assert!(search.status.success(), "{}", String::from_utf8_lossy(&search.stdout));
+        let search = Command::new(PROGRAM)
+            .args(["search", "0", "199"])
+            .output()
+            .unwrap();
+        assert!(
+            search.status.success(),
+            "{}",
+            String::from_utf8_lossy(&search.stdout)
+        );
     }
 }

@@ -27,12 +27,16 @@ struct Channel {
 
 impl Channel {
     fn send_number(&self, kind: u8, number: usize) {
-        let _ = self.frames.send(frames::header(kind, self.id, number).to_vec());
+        let _ = self
+            .frames
+            .send(frames::header(kind, self.id, number).to_vec());
     }
 
     fn send(&self, kind: u8, payload: &[u8]) {
         for part in payload.chunks(frames::MAX_PAYLOAD) {
-            let _ = self.frames.send([&frames::header(kind, self.id, part.len()), part].concat());
+            let _ = self
+                .frames
+                .send([&frames::header(kind, self.id, part.len()), part].concat());
         }
     }
 }
@@ -53,9 +57,19 @@ pub async fn serve(node: Node, stream: DuplexStream) -> Option<()> {
             let mut header = [0; 6];
             reader.read_exact(&mut header).await.ok()?;
             let (kind, id, number) = frames::parse(header);
-            let mut payload = vec![0; if matches!(kind, frames::START | frames::DATA) { number } else { 0 }];
+            let mut payload = vec![
+                0;
+                if matches!(kind, frames::START | frames::DATA) {
+                    number
+                } else {
+                    0
+                }
+            ];
             reader.read_exact(&mut payload).await.ok()?;
-            let channel = Channel { id, frames: sender.clone() };
+            let channel = Channel {
+                id,
+                frames: sender.clone(),
+            };
             match (kind, processes.get(&id)) {
                 (frames::START, _) => {
                     workstation::pause_if_due();
@@ -63,7 +77,10 @@ pub async fn serve(node: Node, stream: DuplexStream) -> Option<()> {
                         return None;
                     }
                     let (input, stdin) = unbounded_channel();
-                    processes.insert(id, (input, tokio::spawn(run(node, payload, stdin, channel))));
+                    processes.insert(
+                        id,
+                        (input, tokio::spawn(run(node, payload, stdin, channel))),
+                    );
                 }
                 (frames::DATA, Some((input, _))) => {
                     channel.send_number(frames::ACK, number);
@@ -84,7 +101,12 @@ pub async fn serve(node: Node, stream: DuplexStream) -> Option<()> {
     end
 }
 
-async fn run(node: Node, arguments: Vec<u8>, mut stdin: UnboundedReceiver<Vec<u8>>, channel: Channel) {
+async fn run(
+    node: Node,
+    arguments: Vec<u8>,
+    mut stdin: UnboundedReceiver<Vec<u8>>,
+    channel: Channel,
+) {
     let text = String::from_utf8(arguments).unwrap();
     let words = Vec::from_iter(text.split_terminator('\0'));
     let (length, words) = match &words[..] {
@@ -114,16 +136,24 @@ async fn run(node: Node, arguments: Vec<u8>, mut stdin: UnboundedReceiver<Vec<u8
     channel.send_number(frames::EXIT, output.code);
 }
 
-async fn connect(from: Node, target: &[&str], mut stdin: UnboundedReceiver<Vec<u8>>, channel: &Channel) -> Output {
+async fn connect(
+    from: Node,
+    target: &[&str],
+    mut stdin: UnboundedReceiver<Vec<u8>>,
+    channel: &Channel,
+) -> Output {
     let failed = |errno| Output::failed(1, format!("{}\n", helper::failure("connect", errno)));
     let pid = if let [host, port] = *target {
-        let is_named = |node: &Node| address(*node) == host || (host == "127.0.0.1" && *node == from);
+        let is_named =
+            |node: &Node| address(*node) == host || (host == "127.0.0.1" && *node == from);
         let node = (0..world().machines.len()).map(Node).find(is_named);
         let Some(node) = node.filter(|it| !world().network.disconnected.contains(it)) else {
             tokio::time::sleep(NO_ROUTE_TIME).await;
             return failed(libc::EHOSTUNREACH);
         };
-        world().service_pid(node).filter(|_| ["2379", "2380"].contains(&port))
+        world()
+            .service_pid(node)
+            .filter(|_| ["2379", "2380"].contains(&port))
     } else if target[0].ends_with("/client:0") {
         world().lone_servers.get(&from).copied()
     } else {
@@ -132,7 +162,10 @@ async fn connect(from: Node, target: &[&str], mut stdin: UnboundedReceiver<Vec<u
     let Some(pid) = pid else {
         return failed(libc::ECONNREFUSED);
     };
-    channel.send(frames::STDERR, b"{\"did\":\"connect\",\"ok\":true,\"path\":\"\"}\n");
+    channel.send(
+        frames::STDERR,
+        b"{\"did\":\"connect\",\"ok\":true,\"path\":\"\"}\n",
+    );
     let (ours, theirs) = tokio::io::duplex(frames::MAX_PAYLOAD);
     let (mut reader, mut writer) = tokio::io::split(ours);
     let to_server = async {

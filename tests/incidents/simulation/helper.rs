@@ -23,13 +23,29 @@ use crate::world::{World, world};
 /// The id of the inspector that stays in memory.
 pub const INSPECTOR_PID: u32 = 4_999_999;
 const SIMULATED: [&str; 12] = [
-    "cat", "counters", "data-end", "holders", "link", "list", "lock", "metadata", "processes", "real-path", "space", "version",
+    "cat",
+    "counters",
+    "data-end",
+    "holders",
+    "link",
+    "list",
+    "lock",
+    "metadata",
+    "processes",
+    "real-path",
+    "space",
+    "version",
 ];
 
 static HELPER: LazyLock<File> = LazyLock::new(|| {
-    executable(&node_helper::HelperSource::default().load_binary(std::env::consts::ARCH).unwrap())
+    executable(
+        &node_helper::HelperSource::default()
+            .load_binary(std::env::consts::ARCH)
+            .unwrap(),
+    )
 });
-static INSPECTOR: LazyLock<File> = LazyLock::new(|| executable(inspector::binary(std::env::consts::ARCH).unwrap()));
+static INSPECTOR: LazyLock<File> =
+    LazyLock::new(|| executable(inspector::binary(std::env::consts::ARCH).unwrap()));
 
 fn executable(binary: &[u8]) -> File {
     let mut file = memory_file();
@@ -48,7 +64,9 @@ pub fn is_inspector(program: &str) -> bool {
 /// Runs a chain of commands, up to the first that fails.
 pub async fn run(node: Node, words: &[&str], input: &[u8]) -> Output {
     match words {
-        ["exec", program, arguments @ ..] if is_inspector(program) => return world().inspect(node, arguments, input),
+        ["exec", program, arguments @ ..] if is_inspector(program) => {
+            return world().inspect(node, arguments, input);
+        }
         ["exec", command @ ..] => return programs::run(node, command).await,
         _ => {}
     }
@@ -83,8 +101,13 @@ impl World {
         let machine = self.machine(node);
         let (words, root) = (commands.join(&"--"), machine.root.clone());
         let run = || run_real(&mut command_for(&HELPER), &words, input, &root);
-        if commands.iter().all(|it| ["stat", "tree", "read", "head", "probe"].contains(&it[0])) {
-            return machine.results.get_or_run(words.join(" "), Input::Contents, run);
+        if commands
+            .iter()
+            .all(|it| ["stat", "tree", "read", "head", "probe"].contains(&it[0]))
+        {
+            return machine
+                .results
+                .get_or_run(words.join(" "), Input::Contents, run);
         }
         let output = run();
         machine.note_changes();
@@ -103,14 +126,34 @@ impl World {
                 }
                 Request::Access { .. } | Request::Sweep(_) => return Output::of("null"),
                 // A simulated database keeps no older transaction, and does not change during the check.
-                Request::Files { data_dir, wal_dir, reads_v2, .. } => {
-                    input = json!(Request::Files { data_dir, wal_dir, pinned: None, reads_v2 }).to_string();
+                Request::Files {
+                    data_dir,
+                    wal_dir,
+                    reads_v2,
+                    ..
+                } => {
+                    input = json!(Request::Files {
+                        data_dir,
+                        wal_dir,
+                        pinned: None,
+                        reads_v2
+                    })
+                    .to_string();
                 }
             }
         }
         let input = below_root(&input, &machine.root);
-        let run = || run_real(&mut command_for(&INSPECTOR), arguments, input.as_bytes(), &machine.root);
-        machine.results.get_or_run(format!("{arguments:?}{input}"), Input::Contents, run)
+        let run = || {
+            run_real(
+                &mut command_for(&INSPECTOR),
+                arguments,
+                input.as_bytes(),
+                &machine.root,
+            )
+        };
+        machine
+            .results
+            .get_or_run(format!("{arguments:?}{input}"), Input::Contents, run)
     }
 
     fn answer(&mut self, node: Node, command: &[&str]) -> Output {
@@ -120,16 +163,25 @@ impl World {
             value["ok"] = true.into();
             Output::of(line(&value))
         };
-        let failed = |value: Value| Output { code: 1, ..Output::of(line(&value)) };
+        let failed = |value: Value| Output {
+            code: 1,
+            ..Output::of(line(&value))
+        };
         match *command {
-            ["version"] => succeeded(json!({"did": "version", "protocol": 1, "architecture": std::env::consts::ARCH})),
+            ["version"] => succeeded(
+                json!({"did": "version", "protocol": 1, "architecture": std::env::consts::ARCH}),
+            ),
             ["processes", ref programs @ ..] => {
                 let found = pid.filter(|_| programs.contains(&"etcd"));
                 Output::of(found.map(|it| format!("{}\0", it.0)).unwrap_or_default())
             }
-            ["space", path] if !machine.path(path).exists() => failed(failure("space", libc::ENOENT)),
-            ["space", path] => succeeded(json!({"did": "space", "path": path, "free_bytes": 90_000_000_000_u64,
-                "total_bytes": 100_000_000_000_u64, "free_inodes": 900_000, "read_only": false})),
+            ["space", path] if !machine.path(path).exists() => {
+                failed(failure("space", libc::ENOENT))
+            }
+            ["space", path] => succeeded(
+                json!({"did": "space", "path": path, "free_bytes": 90_000_000_000_u64,
+                "total_bytes": 100_000_000_000_u64, "free_inodes": 900_000, "read_only": false}),
+            ),
             ["holders", ..] => {
                 let found = u8::from(machine.locked_inode.is_some());
                 machine.locked_inode.take_if(|_| command.contains(&"--end"));
@@ -139,7 +191,9 @@ impl World {
                 let Ok(file) = machine.path(path).metadata() else {
                     return failed(failure("lock", libc::ENOENT));
                 };
-                if machine.locked_inode == Some(file.ino()) || (pid.is_some() && path.ends_with("/member/snap/db")) {
+                if machine.locked_inode == Some(file.ino())
+                    || (pid.is_some() && path.ends_with("/member/snap/db"))
+                {
                     let mut held = failure("lock", libc::EWOULDBLOCK);
                     held["held_by_another"] = true.into();
                     return failed(held);
@@ -149,12 +203,20 @@ impl World {
                 }
                 succeeded(json!({"did": "lock", "path": path}))
             }
-            ["counters" | "link", ..] => Output::failed(1, line(&failure(command[0], libc::ENOSYS))),
+            ["counters" | "link", ..] => {
+                Output::failed(1, line(&failure(command[0], libc::ENOSYS)))
+            }
             [name, path, ref arguments @ ..] => {
-                let on_host = if path == "/proc/self/exe" { path.into() } else { machine.path(path) };
+                let on_host = if path == "/proc/self/exe" {
+                    path.into()
+                } else {
+                    machine.path(path)
+                };
                 match read(name, &on_host, arguments, &machine.root) {
                     Ok(bytes) => Output::of(bytes),
-                    Err(error) => Output::failed(1, line(&failure(name, error.raw_os_error().unwrap()))),
+                    Err(error) => {
+                        Output::failed(1, line(&failure(name, error.raw_os_error().unwrap())))
+                    }
                 }
             }
             _ => panic!("the simulated helper does not support {command:?}"),
@@ -178,9 +240,13 @@ fn read(command: &str, path: &Path, arguments: &[&str], root: &Path) -> io::Resu
         }
         ("metadata", []) => {
             let file = path.metadata()?;
-            let time = jiff::Timestamp::try_from(file.modified()?).unwrap().min(clock::timestamp(clock::now()));
-            bytes = line(&json!({"mode": file.mode(), "size_bytes": file.len(), "modified_seconds": time.as_second(),
-                "modified_nanoseconds": time.subsec_nanosecond(), "changed_seconds": time.as_second()}));
+            let time = jiff::Timestamp::try_from(file.modified()?)
+                .unwrap()
+                .min(clock::timestamp(clock::now()));
+            bytes = line(
+                &json!({"mode": file.mode(), "size_bytes": file.len(), "modified_seconds": time.as_second(),
+                "modified_nanoseconds": time.subsec_nanosecond(), "changed_seconds": time.as_second()}),
+            );
         }
         ("real-path", []) => {
             let real = path.canonicalize()?;

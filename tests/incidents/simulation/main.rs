@@ -3,7 +3,12 @@
 //! the clock are simulated. `docs/development/incidents.md` describes its use.
 
 #![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, clippy::exit)]
+#![allow(
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    clippy::print_stderr,
+    clippy::exit
+)]
 
 mod agent;
 mod clock;
@@ -62,22 +67,38 @@ fn main() -> ExitCode {
 }
 
 fn play(path: &Path) -> Result<(), Fault> {
-    let text = std::fs::read_to_string(path).map_err(|error| Fault::Impossible(format!("{}: {error}", path.display())))?;
+    let text = std::fs::read_to_string(path)
+        .map_err(|error| Fault::Impossible(format!("{}: {error}", path.display())))?;
     let script: Script = text.parse().map_err(Fault::Impossible)?;
     // The plugins sync every file, which costs nothing in memory. They also want room for a snapshot.
-    let has_room = rustix::fs::statvfs("/dev/shm").is_ok_and(|it| it.f_bavail * it.f_frsize > 1 << 30);
-    let parent = if has_room { "/dev/shm".into() } else { std::env::temp_dir() };
-    let directory = tempfile::Builder::new().prefix("incident-").tempdir_in(parent.canonicalize().unwrap()).unwrap();
+    let has_room =
+        rustix::fs::statvfs("/dev/shm").is_ok_and(|it| it.f_bavail * it.f_frsize > 1 << 30);
+    let parent = if has_room {
+        "/dev/shm".into()
+    } else {
+        std::env::temp_dir()
+    };
+    let directory = tempfile::Builder::new()
+        .prefix("incident-")
+        .tempdir_in(parent.canonicalize().unwrap())
+        .unwrap();
     // A runtime would hide the panic of a task.
     let leftovers = directory.path().to_owned();
     std::panic::set_hook(Box::new(move |panic| {
         streams::release();
-        eprintln!("{}\nat {}", panic.payload_as_str().unwrap_or_default(), panic.location().unwrap());
+        eprintln!(
+            "{}\nat {}",
+            panic.payload_as_str().unwrap_or_default(),
+            panic.location().unwrap()
+        );
         let _ = std::fs::remove_dir_all(&leftovers);
         std::process::exit(1);
     }));
     // A command that never ends must not block a search.
-    let limit = Rlimit { current: Some(MAX_PROCESSOR_SECONDS), maximum: Some(MAX_PROCESSOR_SECONDS) };
+    let limit = Rlimit {
+        current: Some(MAX_PROCESSOR_SECONDS),
+        maximum: Some(MAX_PROCESSOR_SECONDS),
+    };
     setrlimit(Resource::Cpu, limit).unwrap();
     clock::begin();
     workstation::install(&directory.path().join("home"));

@@ -78,7 +78,11 @@ impl Machine {
              ETCD_INITIAL_CLUSTER={}\nETCD_INITIAL_CLUSTER_STATE=new\n",
             initial_cluster(cluster.nodes())
         );
-        settings.extend(cluster.snapshot_count.map(|it| format!("ETCD_SNAPSHOT_COUNT={it}\n")));
+        settings.extend(
+            cluster
+                .snapshot_count
+                .map(|it| format!("ETCD_SNAPSHOT_COUNT={it}\n")),
+        );
         machine.write(SETTINGS_FILE, &settings);
         machine.write(
             UNIT_FILE,
@@ -107,7 +111,8 @@ impl Machine {
     }
 
     pub fn log(&mut self, lines: impl IntoIterator<Item = String>) {
-        self.journal.extend(lines.into_iter().map(|line| (clock::now(), line)));
+        self.journal
+            .extend(lines.into_iter().map(|line| (clock::now(), line)));
     }
 
     /// Must follow every change to the files that etcd has not made.
@@ -120,12 +125,18 @@ impl Machine {
 
     pub fn is_database_locked(&self) -> bool {
         let database = self.path(DATA_DIR).join("member/snap/db");
-        database.metadata().is_ok_and(|it| Some(it.ino()) == self.locked_inode)
+        database
+            .metadata()
+            .is_ok_and(|it| Some(it.ino()) == self.locked_inode)
     }
 
     pub fn drop_ins_on_disk(&self) -> BTreeMap<String, String> {
         let (directory, mut found) = (format!("{UNIT_FILE}.d"), BTreeMap::new());
-        for entry in fs::read_dir(self.path(&directory)).into_iter().flatten().flatten() {
+        for entry in fs::read_dir(self.path(&directory))
+            .into_iter()
+            .flatten()
+            .flatten()
+        {
             let path = format!("{directory}/{}", entry.file_name().display());
             if path.ends_with(".conf") {
                 found.insert(path, fs::read_to_string(entry.path()).unwrap());
@@ -140,11 +151,14 @@ impl Machine {
     }
 
     pub fn assertions_hold(&self) -> bool {
-        self.directives("AssertPathExists=!").all(|path| !self.path(path).exists())
+        self.directives("AssertPathExists=!")
+            .all(|path| !self.path(path).exists())
     }
 
     fn environment_files(&self) -> impl Iterator<Item = &str> {
-        [SETTINGS_FILE].into_iter().chain(self.directives("EnvironmentFile="))
+        [SETTINGS_FILE]
+            .into_iter()
+            .chain(self.directives("EnvironmentFile="))
     }
 
     /// What the next start would use.
@@ -152,8 +166,14 @@ impl Machine {
         let mut flags = BTreeMap::new();
         for path in self.environment_files() {
             let text = fs::read_to_string(self.path(path)).unwrap_or_default();
-            for (name, value) in text.lines().filter_map(|it| it.strip_prefix("ETCD_")?.split_once('=')) {
-                flags.insert(name.to_lowercase().replace('_', "-"), value.trim_matches('"').to_owned());
+            for (name, value) in text
+                .lines()
+                .filter_map(|it| it.strip_prefix("ETCD_")?.split_once('='))
+            {
+                flags.insert(
+                    name.to_lowercase().replace('_', "-"),
+                    value.trim_matches('"').to_owned(),
+                );
             }
         }
         flags.retain(|_, value| !value.is_empty());
@@ -161,7 +181,12 @@ impl Machine {
     }
 
     pub fn settings_with(&self, flags: BTreeMap<String, String>) -> Settings {
-        Settings { node: self.node, release: self.release, root: self.root.clone(), flags }
+        Settings {
+            node: self.node,
+            release: self.release,
+            root: self.root.clone(),
+            flags,
+        }
     }
 
     /// Creates the files of the unit's process in `/proc`.
@@ -174,7 +199,10 @@ impl Machine {
             ("cmdline", format!("{ETCD}\0")),
             ("environ", environment),
             ("cgroup", "0::/system.slice/etcd.service\n".to_owned()),
-            ("maps", format!("7f00-7f80 r--s 00000000 08:00 1 {DATA_DIR}/member/snap/db\n")),
+            (
+                "maps",
+                format!("7f00-7f80 r--s 00000000 08:00 1 {DATA_DIR}/member/snap/db\n"),
+            ),
         ] {
             self.write(&format!("/proc/{pid}/{name}"), &text);
         }
@@ -185,8 +213,14 @@ impl Machine {
     }
 
     pub fn set_process_state(&self, Pid(pid): Pid, state: char) {
-        self.write(&format!("/proc/{pid}/stat"), &format!("{pid} (etcd) {state} 1\n"));
-        self.write(&format!("/proc/{pid}/status"), &format!("State:\t{state}\n"));
+        self.write(
+            &format!("/proc/{pid}/stat"),
+            &format!("{pid} (etcd) {state} 1\n"),
+        );
+        self.write(
+            &format!("/proc/{pid}/status"),
+            &format!("State:\t{state}\n"),
+        );
     }
 
     /// The output of `systemctl show`.
@@ -210,13 +244,25 @@ impl Machine {
              ActiveState={active}\nSubState={detail}\nMainPID={pid}\nExecMainStatus={status}\n"
         );
         for (name, value) in [
-            ("DropInPaths", Vec::from_iter(self.drop_ins.keys().cloned()).join(" ")),
-            ("NeedDaemonReload", if needs_reload { "yes" } else { "no" }.to_owned()),
+            (
+                "DropInPaths",
+                Vec::from_iter(self.drop_ins.keys().cloned()).join(" "),
+            ),
+            (
+                "NeedDaemonReload",
+                if needs_reload { "yes" } else { "no" }.to_owned(),
+            ),
             ("NRestarts", self.restarts.to_string()),
-            ("Result", if status == 0 { "success" } else { "exit-code" }.to_owned()),
+            (
+                "Result",
+                if status == 0 { "success" } else { "exit-code" }.to_owned(),
+            ),
             ("ExecMainCode", u8::from(self.exited.is_some()).to_string()),
             ("ExecMainStartTimestamp", time(self.started_at)),
-            ("ActiveEnterTimestamp", time(self.started_at.filter(|_| is_ready))),
+            (
+                "ActiveEnterTimestamp",
+                time(self.started_at.filter(|_| is_ready)),
+            ),
             ("ExecMainExitTimestamp", time(self.exited.map(|(at, _)| at))),
         ] {
             text += &format!("{name}={value}\n");
@@ -232,9 +278,14 @@ impl Machine {
 pub fn use_simulated_times(directory: &Path) {
     let now = clock::system_time(clock::now());
     for entry in walkdir::WalkDir::new(directory).into_iter().flatten() {
-        let is_real = entry.metadata().is_ok_and(|it| it.modified().unwrap() > now);
+        let is_real = entry
+            .metadata()
+            .is_ok_and(|it| it.modified().unwrap() > now);
         if is_real && !entry.path_is_symlink() {
-            fs::File::open(entry.path()).unwrap().set_modified(now).unwrap();
+            fs::File::open(entry.path())
+                .unwrap()
+                .set_modified(now)
+                .unwrap();
         }
     }
 }

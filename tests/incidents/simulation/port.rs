@@ -43,7 +43,11 @@ async fn serve_pages(pid: Pid, mut stream: BufReader<DuplexStream>) -> Option<()
     loop {
         let mut request = String::new();
         while !request.ends_with("\r\n\r\n") {
-            stream.read_line(&mut request).await.ok().filter(|bytes| *bytes > 0)?;
+            stream
+                .read_line(&mut request)
+                .await
+                .ok()
+                .filter(|bytes| *bytes > 0)?;
         }
         let (status, body) = loop {
             is_reachable(pid).then_some(())?;
@@ -52,7 +56,10 @@ async fn serve_pages(pid: Pid, mut stream: BufReader<DuplexStream>) -> Option<()
             }
             sleep(TICK).await;
         };
-        let response = format!("HTTP/1.1 {status} -\r\ncontent-length: {}\r\n\r\n{body}", body.len());
+        let response = format!(
+            "HTTP/1.1 {status} -\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        );
         stream.write_all(response.as_bytes()).await.ok()?;
     }
 }
@@ -65,7 +72,8 @@ async fn serve_call(
     let mut body = Vec::new();
     // A gRPC message begins with five bytes: a compression flag and the length. The stream of a
     // lease's renewals stays open after its first message.
-    while !matches!(&body[..], [_, a, b, c, d, rest @ ..] if rest.len() as u32 >= u32::from_be_bytes([*a, *b, *c, *d])) {
+    while !matches!(&body[..], [_, a, b, c, d, rest @ ..] if rest.len() as u32 >= u32::from_be_bytes([*a, *b, *c, *d]))
+    {
         body.extend(request.body_mut().data().await?.ok()?);
     }
     let method = request.uri().path().rsplit('/').next()?;
@@ -89,7 +97,9 @@ async fn serve_call(
     match answer {
         Ok(message) => {
             let length = u32::try_from(message.len()).ok()?.to_be_bytes();
-            stream.send_data([&[0], &length[..], &message].concat().into(), false).ok()?;
+            stream
+                .send_data([&[0], &length[..], &message].concat().into(), false)
+                .ok()?;
             trailers.insert("grpc-status", 0.into());
         }
         Err(message) => {

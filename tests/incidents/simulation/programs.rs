@@ -19,7 +19,8 @@ use crate::world::{TICK, World, world};
 
 const NOT_INSTALLED: usize = 127;
 /// The shell runs these functions instead of the programs, and the simulation then carries out the calls.
-const RECORD_CALLS: &str = r#"systemctl() { echo systemctl "$@" >>"$CALLS"; }; kill() { echo kill "$@" >>"$CALLS"; }; "#;
+const RECORD_CALLS: &str =
+    r#"systemctl() { echo systemctl "$@" >>"$CALLS"; }; kill() { echo kill "$@" >>"$CALLS"; }; "#;
 
 #[derive(Clone, Default)]
 pub struct Output {
@@ -30,11 +31,18 @@ pub struct Output {
 
 impl Output {
     pub fn of(stdout: impl Into<Vec<u8>>) -> Self {
-        Self { stdout: stdout.into(), ..Self::default() }
+        Self {
+            stdout: stdout.into(),
+            ..Self::default()
+        }
     }
 
     pub fn failed(code: usize, stderr: impl Into<Vec<u8>>) -> Self {
-        Self { code, stdout: Vec::new(), stderr: stderr.into() }
+        Self {
+            code,
+            stdout: Vec::new(),
+            stderr: stderr.into(),
+        }
     }
 }
 
@@ -46,7 +54,11 @@ pub fn below_root(text: &str, root: &Path) -> String {
         let is_path = character == '/'
             && (at == 0 || text[..at].ends_with([' ', '"', '\'', '=', '>', '\n']))
             && rest[1..].starts_with(|c: char| c.is_ascii_lowercase());
-        if is_path && !["/dev/null", "/proc/self/fd/0", "/registry"].iter().any(|it| rest.starts_with(it)) {
+        if is_path
+            && !["/dev/null", "/proc/self/fd/0", "/registry"]
+                .iter()
+                .any(|it| rest.starts_with(it))
+        {
             result += root.to_str().unwrap();
         }
         result.push(character);
@@ -61,7 +73,11 @@ pub fn run_real(command: &mut Command, arguments: &[&str], input: &[u8], root: &
     stdin.rewind().unwrap();
     command.args(arguments.iter().map(|it| below_root(it, root)));
     let output = command.env("LC_ALL", "C").stdin(stdin).output().unwrap();
-    let on_node = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).replace(root.to_str().unwrap(), "").into_bytes();
+    let on_node = |bytes: Vec<u8>| {
+        String::from_utf8_lossy(&bytes)
+            .replace(root.to_str().unwrap(), "")
+            .into_bytes()
+    };
     Output {
         code: output.status.code().unwrap() as usize,
         stdout: on_node(output.stdout),
@@ -72,12 +88,15 @@ pub fn run_real(command: &mut Command, arguments: &[&str], input: &[u8], root: &
 fn flags(arguments: &[&str]) -> BTreeMap<String, String> {
     let words = arguments.iter().filter_map(|it| it.strip_prefix("--"));
     let pairs = words.map(|it| it.split_once('=').unwrap_or((it, "true")));
-    pairs.map(|(flag, value)| (flag.to_owned(), value.to_owned())).collect()
+    pairs
+        .map(|(flag, value)| (flag.to_owned(), value.to_owned()))
+        .collect()
 }
 
 pub async fn run(node: Node, mut words: &[&str]) -> Output {
     while let [first, rest @ ..] = words
-        && (["/usr/bin/env", "env", "-i", "sudo", "unshare", "--net"].contains(first) || first.contains('='))
+        && (["/usr/bin/env", "env", "-i", "sudo", "unshare", "--net"].contains(first)
+            || first.contains('='))
     {
         words = rest;
     }
@@ -139,20 +158,34 @@ impl World {
             }
             ["journalctl", ..] => {
                 let line = |(at, text): &(_, String)| match words.contains(&"--output=short-iso") {
-                    true => format!("{} {node} etcd[1]: {text}\n", clock::timestamp(*at).strftime("%FT%T+0000")),
+                    true => format!(
+                        "{} {node} etcd[1]: {text}\n",
+                        clock::timestamp(*at).strftime("%FT%T+0000")
+                    ),
                     false => format!("{text}\n"),
                 };
-                let count = words.iter().find_map(|it| it.trim_start_matches("--lines=").parse().ok());
+                let count = words
+                    .iter()
+                    .find_map(|it| it.trim_start_matches("--lines=").parse().ok());
                 let skipped = machine.journal.len().saturating_sub(count.unwrap());
-                Output::of(String::from_iter(machine.journal[skipped..].iter().map(line)))
+                Output::of(String::from_iter(
+                    machine.journal[skipped..].iter().map(line),
+                ))
             }
             // The kernel's log is empty, and the journal has no line of a supervisor.
             ["sh", "-c", script, ..] if script.contains("journalctl") => Output::default(),
-            ["sh", "-c", script, ref arguments @ ..] if script.contains("systemctl") || script.contains("kill -") => {
+            ["sh", "-c", script, ref arguments @ ..]
+                if script.contains("systemctl") || script.contains("kill -") =>
+            {
                 let calls = root.join("calls");
                 let script = format!("{RECORD_CALLS}{script}");
                 let arguments = [&["-c", &script], arguments].concat();
-                let output = run_real(Command::new("/bin/sh").env("CALLS", &calls), &arguments, &[], &root);
+                let output = run_real(
+                    Command::new("/bin/sh").env("CALLS", &calls),
+                    &arguments,
+                    &[],
+                    &root,
+                );
                 machine.note_changes();
                 for call in fs::read_to_string(&calls).unwrap_or_default().lines() {
                     self.run(node, &Vec::from_iter(call.split(' ')));
@@ -161,7 +194,11 @@ impl World {
                 output
             }
             ["sh", "-c", script, ..] => {
-                let input = if script.contains("member") { Input::Names } else { Input::Nothing };
+                let input = if script.contains("member") {
+                    Input::Names
+                } else {
+                    Input::Nothing
+                };
                 let run = || run_real(&mut Command::new("/bin/sh"), &words[1..], &[], &root);
                 machine.results.get_or_run(words.join(" "), input, run)
             }
@@ -173,7 +210,10 @@ impl World {
                 Output::default()
             }
             ["grep", "-rlE", ..] => Output::of(format!("{UNIT_FILE}\n")),
-            ["getent", "ahosts", name] => match (0..self.machines.len()).map(Node).find(|it| it.to_string() == name) {
+            ["getent", "ahosts", name] => match (0..self.machines.len())
+                .map(Node)
+                .find(|it| it.to_string() == name)
+            {
                 Some(found) => Output::of(format!("{} STREAM\n", address(found))),
                 None => Output::failed(2, ""),
             },
@@ -181,7 +221,9 @@ impl World {
                 "1: lo inet 127.0.0.1/8 scope host lo\n2: eth0 inet {}/24 scope global eth0\n",
                 address(node)
             )),
-            ["df", ..] => Output::of("Size Avail Inodes IFree Mounted\n100000000000 90000000000 1000000 900000 /\n"),
+            ["df", ..] => Output::of(
+                "Size Avail Inodes IFree Mounted\n100000000000 90000000000 1000000 900000 /\n",
+            ),
             // These look for files of another owner, for large files and for peers that no list names.
             ["true"] | ["find" | "ss", ..] | ["timeout", _, "du", ..] => Output::default(),
             ["kubelet", ..] => Output::failed(NOT_INSTALLED, ""),
@@ -193,7 +235,10 @@ impl World {
                 Release::V3_5_16 | Release::V3_5_30 => "--initial-cluster-token --bump-revision",
             }),
             [ETCDCTL, "snapshot", "restore", snapshot, ref arguments @ ..] => {
-                let result = restore_snapshot(&machine.path(snapshot), &machine.settings_with(flags(arguments)));
+                let result = restore_snapshot(
+                    &machine.path(snapshot),
+                    &machine.settings_with(flags(arguments)),
+                );
                 machine.note_changes();
                 result.map_or_else(|error| Output::failed(1, error), |()| Output::default())
             }
@@ -211,7 +256,7 @@ impl World {
             ["show", .., unit] => Output::of(format!("Id={unit}\nLoadState=not-found\n")),
             ["cat", _] => Output::of(fs::read(machine.path(UNIT_FILE)).unwrap()),
             ["is-enabled", ..] => Output::of("enabled\n"),
-            ["show-environment" | "reset-failed", ..] => Output::default(),
+            ["show-environment" | "reset-failed" | "status", ..] => Output::default(),
             ["daemon-reload"] => {
                 machine.drop_ins = machine.drop_ins_on_disk();
                 Output::default()
@@ -221,7 +266,9 @@ impl World {
                 false => Output::failed(1, "Assertion failed on job for etcd.service."),
             },
             ["stop", ..] => {
-                keeping_quorum(self, &format!("stopping {node}"), |it| it.control(node, Control::Stop));
+                keeping_quorum(self, &format!("stopping {node}"), |it| {
+                    it.control(node, Control::Stop)
+                });
                 Output::default()
             }
             _ => panic!("the simulated systemctl does not support {arguments:?}"),

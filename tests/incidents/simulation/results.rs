@@ -34,7 +34,12 @@ impl Results {
         self.changes += 1;
     }
 
-    pub fn get_or_run(&mut self, command: String, input: Input, run: impl FnOnce() -> Output) -> Output {
+    pub fn get_or_run(
+        &mut self,
+        command: String,
+        input: Input,
+        run: impl FnOnce() -> Output,
+    ) -> Output {
         let key = match input {
             Input::Nothing => (command, 0, 0),
             Input::Names => (command, self.changes, 0),

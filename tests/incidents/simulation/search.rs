@@ -14,7 +14,10 @@ pub fn run(seeds: RangeInclusive<u64>) -> ExitCode {
     let results = in_parallel(seeds, |seed| {
         let result = play(&program, &generator::incident(seed)).result;
         if let Err(fault @ Fault::Violation(_)) = &result {
-            eprintln!("seed {seed}: {}", fault.to_string().lines().next().unwrap_or_default());
+            eprintln!(
+                "seed {seed}: {}",
+                fault.to_string().lines().next().unwrap_or_default()
+            );
         }
         (seed, result)
     });
@@ -30,7 +33,10 @@ pub fn run(seeds: RangeInclusive<u64>) -> ExitCode {
             }
         }
     }
-    println!("{passed} incidents passed and {impossible} could not happen, in {} s", began.elapsed().as_secs());
+    println!(
+        "{passed} incidents passed and {impossible} could not happen, in {} s",
+        began.elapsed().as_secs()
+    );
     for (promise, seeds) in &violations {
         let script = shrink(&program, generator::incident(seeds[0]), promise);
         println!("\n# {promise}\n# Seeds: {seeds:?}\n{script}");

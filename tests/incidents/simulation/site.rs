@@ -9,14 +9,16 @@ use std::time::Duration;
 use etcd_client::proto as pb;
 use incidents::ledger::{Ledger, PREFIX};
 use incidents::script::{Cluster, Control, Node, Origin};
-use incidents::site::{Change, DATA_DIR, Keys, Link, Member, Output, SETTINGS_FILE, Server, Site, Transaction};
+use incidents::site::{
+    Change, DATA_DIR, Keys, Link, Member, Output, SETTINGS_FILE, Server, Site, Transaction,
+};
 use prost::Message;
 
+use crate::clock;
 use crate::etcd::{Call, Progress, restore_snapshot};
 use crate::node::{initial_cluster, peer_url};
 use crate::workstation::{self, Running};
 use crate::world::{TICK, World, Writer, world};
-use crate::clock;
 
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longer than an election, and than etcd waits before it allows a change of the members.
@@ -40,9 +42,18 @@ impl Simulated {
         }
         site.sleep(START_TIME);
         // Unrelated keys give the database more than one page, as in the lab.
-        let puts = (0..12).map(|it| (format!("/registry/lab/widgets/widget-{it:02}"), "x".repeat(800)));
-        let seed = Transaction { puts: puts.collect(), ..Transaction::default() };
-        site.change(Server::Service(Node(0)), &Change::Write(seed)).unwrap();
+        let puts = (0..12).map(|it| {
+            (
+                format!("/registry/lab/widgets/widget-{it:02}"),
+                "x".repeat(800),
+            )
+        });
+        let seed = Transaction {
+            puts: puts.collect(),
+            ..Transaction::default()
+        };
+        site.change(Server::Service(Node(0)), &Change::Write(seed))
+            .unwrap();
         site.sync_files();
         site
     }
@@ -54,23 +65,39 @@ impl Simulated {
         settings = settings.replace(&all, &initial_cluster((0..=node.0).map(Node)));
         if node != first {
             settings = settings.replace("STATE=new", "STATE=existing");
-            self.change(Server::Service(first), &Change::AddLearner(node)).unwrap();
+            self.change(Server::Service(first), &Change::AddLearner(node))
+                .unwrap();
         }
         fs::write(path, settings).unwrap();
         self.control(node, Control::Start);
         self.sleep(START_TIME);
-        for learner in self.members(first).unwrap().iter().filter(|it| it.is_learner) {
-            self.call::<()>(Server::Service(first), "MemberPromote", &learner.id).unwrap();
+        for learner in self
+            .members(first)
+            .unwrap()
+            .iter()
+            .filter(|it| it.is_learner)
+        {
+            self.call::<()>(Server::Service(first), "MemberPromote", &learner.id)
+                .unwrap();
         }
     }
 
-    fn call<T: Message + Default>(&mut self, server: Server, method: &str, request: &impl Message) -> Result<T, String> {
+    fn call<T: Message + Default>(
+        &mut self,
+        server: Server,
+        method: &str,
+        request: &impl Message,
+    ) -> Result<T, String> {
         let pid = match server {
             Server::Service(node) if world().network.disconnected.contains(&node) => None,
             Server::Service(node) => world().service_pid(node),
             Server::Alone(node) => world().lone_servers.get(&node).copied(),
         };
-        let mut call = Call::new(pid.ok_or("connection refused")?, method, request.encode_to_vec());
+        let mut call = Call::new(
+            pid.ok_or("connection refused")?,
+            method,
+            request.encode_to_vec(),
+        );
         let deadline = clock::now() + CLIENT_TIMEOUT;
         while clock::now() < deadline {
             let progress = world().network.poll(&mut call);
@@ -86,19 +113,35 @@ impl Simulated {
 
 fn to_request(transaction: &Transaction) -> pb::PbTxnRequest {
     let mut request = pb::PbTxnRequest::default();
-    request.compare.extend(transaction.condition.clone().map(|(key, revision)| pb::PbCompare {
-        target: pb::PbCompareTarget::Mod.into(),
-        key: key.into(),
-        target_union: Some(pb::PbTargetUnion::ModRevision(revision)),
-        ..Default::default()
-    }));
-    let mut push = |operation| request.success.push(pb::PbTxnRequestOp { request: Some(operation) });
+    request.compare.extend(
+        transaction
+            .condition
+            .clone()
+            .map(|(key, revision)| pb::PbCompare {
+                target: pb::PbCompareTarget::Mod.into(),
+                key: key.into(),
+                target_union: Some(pb::PbTargetUnion::ModRevision(revision)),
+                ..Default::default()
+            }),
+    );
+    let mut push = |operation| {
+        request.success.push(pb::PbTxnRequestOp {
+            request: Some(operation),
+        })
+    };
     for (key, value) in transaction.puts.clone() {
-        let put = pb::PbPutRequest { key: key.into(), value: value.into(), ..Default::default() };
+        let put = pb::PbPutRequest {
+            key: key.into(),
+            value: value.into(),
+            ..Default::default()
+        };
         push(pb::PbTxnOpRequest::RequestPut(put));
     }
     for key in transaction.deletions.clone() {
-        let deletion = pb::PbDeleteRequest { key: key.into(), ..Default::default() };
+        let deletion = pb::PbDeleteRequest {
+            key: key.into(),
+            ..Default::default()
+        };
         push(pb::PbTxnOpRequest::RequestDeleteRange(deletion));
     }
     request
@@ -181,15 +224,26 @@ impl Site for Simulated {
 
     fn read(&mut self, server: Server) -> Result<Keys, String> {
         let end = format!("{}0", PREFIX.trim_end_matches('/'));
-        let request = pb::PbRangeRequest { key: PREFIX.into(), range_end: end.into(), ..Default::default() };
+        let request = pb::PbRangeRequest {
+            key: PREFIX.into(),
+            range_end: end.into(),
+            ..Default::default()
+        };
         let response: pb::PbRangeResponse = self.call(server, "Range", &request)?;
         let text = |bytes| String::from_utf8(bytes).unwrap();
-        let values = response.kvs.into_iter().map(|it| (text(it.key), (text(it.value), it.mod_revision)));
-        Ok(Keys { revision: response.header.unwrap().revision, values: values.collect() })
+        let values = response
+            .kvs
+            .into_iter()
+            .map(|it| (text(it.key), (text(it.value), it.mod_revision)));
+        Ok(Keys {
+            revision: response.header.unwrap().revision,
+            values: values.collect(),
+        })
     }
 
     fn members(&mut self, node: Node) -> Result<Vec<Member>, String> {
-        let response: pb::PbMemberListResponse = self.call(Server::Service(node), "MemberList", &true)?;
+        let response: pb::PbMemberListResponse =
+            self.call(Server::Service(node), "MemberList", &true)?;
         let member = |it: pb::PbMember| Member {
             id: it.id,
             name: it.name,
@@ -202,8 +256,12 @@ impl Site for Simulated {
     fn change(&mut self, server: Server, change: &Change) -> Result<(), String> {
         match change {
             Change::Write(transaction) => {
-                let response: pb::PbTxnResponse = self.call(server, "Txn", &to_request(transaction))?;
-                response.succeeded.then_some(()).ok_or("the condition is false".to_owned())
+                let response: pb::PbTxnResponse =
+                    self.call(server, "Txn", &to_request(transaction))?;
+                response
+                    .succeeded
+                    .then_some(())
+                    .ok_or("the condition is false".to_owned())
             }
             Change::Compact(revision) => self.call(server, "Compact", revision),
             Change::ListAlarms => self.call(server, "Alarm", &()),
@@ -213,7 +271,14 @@ impl Site for Simulated {
             }
             Change::AddVoter(node) | Change::AddLearner(node) => {
                 let is_learner = matches!(change, Change::AddLearner(_));
-                self.call(server, "MemberAdd", &pb::PbMemberAddRequest { peer_ur_ls: vec![peer_url(*node)], is_learner })
+                self.call(
+                    server,
+                    "MemberAdd",
+                    &pb::PbMemberAddRequest {
+                        peer_ur_ls: vec![peer_url(*node)],
+                        is_learner,
+                    },
+                )
             }
             Change::Remove(id) => self.call(server, "MemberRemove", id),
         }
@@ -227,7 +292,11 @@ impl Site for Simulated {
     }
 
     fn start_writer(&mut self, ledger: &Ledger) {
-        world().writer = Some(Writer { ledger: ledger.clone(), node: 0, next_at: clock::now() });
+        world().writer = Some(Writer {
+            ledger: ledger.clone(),
+            node: 0,
+            next_at: clock::now(),
+        });
     }
 
     fn stop_writer(&mut self) {
@@ -238,14 +307,24 @@ impl Site for Simulated {
         // The operator needs a moment to type, and a run is named after its second.
         self.sleep(Duration::from_secs(2));
         let words = shlex::split(&command.replace('~', self.home().to_str().unwrap())).unwrap();
-        if let ["ssh", destination, rest @ ..] = &Vec::from_iter(words.iter().map(String::as_str))[..] {
+        if let ["ssh", destination, rest @ ..] =
+            &Vec::from_iter(words.iter().map(String::as_str))[..]
+        {
             let mut nodes = (0..world().machines.len()).map(Node);
-            let node = nodes.find(|it| destination.ends_with(&it.to_string())).unwrap();
+            let node = nodes
+                .find(|it| destination.ends_with(&it.to_string()))
+                .unwrap();
             let output = world().run(node, rest.strip_prefix(&["sudo"]).unwrap_or(rest));
             let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-            return Some(Output { text, code: output.code as i32 });
+            return Some(Output {
+                text,
+                code: output.code as i32,
+            });
         }
-        assert_eq!(words[0], "kubectl", "the simulated workstation cannot run {command}");
+        assert_eq!(
+            words[0], "kubectl",
+            "the simulated workstation cannot run {command}"
+        );
         let running = Running::start(&words[1..], pause_at);
         let output = running.wait();
         self.paused = output.is_none().then_some(running);

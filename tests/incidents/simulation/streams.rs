@@ -16,7 +16,9 @@ static ORIGINAL: LazyLock<[OwnedFd; 2]> = LazyLock::new(|| {
 });
 
 pub fn memory_file() -> File {
-    memfd_create("simulation", MemfdFlags::CLOEXEC).unwrap().into()
+    memfd_create("simulation", MemfdFlags::CLOEXEC)
+        .unwrap()
+        .into()
 }
 
 fn redirect(targets: [i32; 2]) {

@@ -47,7 +47,12 @@ pub fn install(home: &Path) {
         for (name, _) in env::vars_os().filter(|(name, _)| name != "RUST_BACKTRACE") {
             env::remove_var(name);
         }
-        for (name, value) in [("HOME", home.to_str().unwrap()), ("PATH", &path), ("USER", "operator"), ("TZ", "UTC")] {
+        for (name, value) in [
+            ("HOME", home.to_str().unwrap()),
+            ("PATH", &path),
+            ("USER", "operator"),
+            ("TZ", "UTC"),
+        ] {
             env::set_var(name, value);
         }
         env::set_var("TMPDIR", home);
@@ -86,11 +91,15 @@ impl machine::StandIn for Network {
         }
         let mut nodes = (0..world().machines.len()).map(Node);
         let Some(node) = nodes.find(|it| it.to_string() == host || address(*it) == host) else {
-            return Err(format!("ssh: Could not resolve hostname {host}: Name or service not known"));
+            return Err(format!(
+                "ssh: Could not resolve hostname {host}: Name or service not known"
+            ));
         };
         if world().network.disconnected.contains(&node) {
             tokio::time::sleep(agent::NO_ROUTE_TIME).await;
-            return Err(format!("ssh: connect to host {host} port 22: No route to host"));
+            return Err(format!(
+                "ssh: connect to host {host} port 22: No route to host"
+            ));
         }
         let (client, server) = tokio::io::duplex(1 << 20);
         tokio::spawn(agent::serve(node, server));
@@ -108,8 +117,13 @@ pub struct Running {
 impl Running {
     /// `words` follow `kubectl`.
     pub fn start(words: &[String], pause_at: Option<&str>) -> Self {
-        let (name, run) = PLUGINS.into_iter().find(|(name, _)| *name == words[0]).unwrap();
-        let arguments = [program(name).into()].into_iter().chain(words[1..].iter().map(OsString::from));
+        let (name, run) = PLUGINS
+            .into_iter()
+            .find(|(name, _)| *name == words[0])
+            .unwrap();
+        let arguments = [program(name).into()]
+            .into_iter()
+            .chain(words[1..].iter().map(OsString::from));
         let arguments = Vec::from_iter(arguments);
         let ((sender, events), (resume, resumed)) = (mpsc::channel(), mpsc::channel());
         *PAUSE.lock().unwrap() = pause_at.map(|mark| Pause {
@@ -122,8 +136,14 @@ impl Running {
         clock::reseed();
         streams::capture(&output);
         let thread = thread::Builder::new().stack_size(cli::STACK_BYTES);
-        thread.spawn(move || sender.send(Some(run(arguments)))).unwrap();
-        Self { output, events, resume }
+        thread
+            .spawn(move || sender.send(Some(run(arguments))))
+            .unwrap();
+        Self {
+            output,
+            events,
+            resume,
+        }
     }
 
     /// Returns `None` if the command has paused.
@@ -179,7 +199,9 @@ pub fn keeping_quorum<T>(world: &mut World, step: &str, change: impl FnOnce(&mut
             let journal = run.join("journal.jsonl").metadata();
             journal.is_ok_and(|it| it.modified().unwrap() > future)
         };
-        let is_recovery = runs(&home()).iter().any(|run| is_current(run) && run.join("recovery.json").exists());
+        let is_recovery = runs(&home())
+            .iter()
+            .any(|run| is_current(run) && run.join("recovery.json").exists());
         assert!(is_recovery, "a step cost the quorum\n{step}");
     }
     result

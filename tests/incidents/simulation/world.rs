@@ -46,7 +46,8 @@ pub struct World {
 
 impl World {
     pub fn create(directory: &Path, cluster: Cluster, seed: u64) {
-        let install = |node: Node| Machine::install(node, cluster, directory.join(node.to_string()));
+        let install =
+            |node: Node| Machine::install(node, cluster, directory.join(node.to_string()));
         let world = Self {
             machines: cluster.nodes().map(install).collect(),
             network: Network {
@@ -73,7 +74,8 @@ impl World {
     }
 
     pub fn is_ready(&self, node: Node) -> bool {
-        self.service_pid(node).is_some_and(|pid| self.network.servers[&pid].is_ready)
+        self.service_pid(node)
+            .is_some_and(|pid| self.network.servers[&pid].is_ready)
     }
 
     /// Must be called once in each [`TICK`].
@@ -102,10 +104,19 @@ impl World {
             return;
         };
         let (node, mut is_written) = (Node(writer.node % self.machines.len()), false);
-        if let Some(pid) = self.service_pid(node).filter(|_| !self.network.disconnected.contains(&node)) {
+        if let Some(pid) = self
+            .service_pid(node)
+            .filter(|_| !self.network.disconnected.contains(&node))
+        {
             let (key, value) = writer.ledger.next_in_background();
-            let put = pb::PbPutRequest { key: key.clone().into(), value: value.clone().into(), ..Default::default() };
-            let progress = self.network.poll(&mut Call::new(pid, "Put", put.encode_to_vec()));
+            let put = pb::PbPutRequest {
+                key: key.clone().into(),
+                value: value.clone().into(),
+                ..Default::default()
+            };
+            let progress = self
+                .network
+                .poll(&mut Call::new(pid, "Put", put.encode_to_vec()));
             is_written = matches!(progress, Progress::Answered(Ok(_)));
             if is_written {
                 writer.ledger.acknowledge(key, value);
@@ -157,7 +168,10 @@ impl World {
             return true;
         }
         (machine.started_at, machine.exited) = (Some(clock::now()), None);
-        let (settings, mut log) = (machine.settings(), vec!["Starting etcd.service...".to_owned()]);
+        let (settings, mut log) = (
+            machine.settings(),
+            vec!["Starting etcd.service...".to_owned()],
+        );
         let result = self.spawn(settings.clone(), &mut log);
         self.machine(node).log(log);
         match result {
@@ -200,13 +214,21 @@ impl World {
             (Control::Freeze, Some(pid)) => self.set_frozen(pid, true),
             (Control::Stop, Some(pid)) => {
                 self.network.shut_down(pid);
-                self.end_unit(node, Exit { status: 0, lines: Vec::new() });
+                self.end_unit(
+                    node,
+                    Exit {
+                        status: 0,
+                        lines: Vec::new(),
+                    },
+                );
             }
             (Control::Kill, Some(pid)) => {
                 self.kill(pid);
                 let machine = self.machine(node);
                 (machine.state, machine.exited) = (UnitState::Inactive, Some((clock::now(), 0)));
-                machine.log(["etcd.service: Main process exited, code=killed, status=9/KILL".to_owned()]);
+                machine.log([
+                    "etcd.service: Main process exited, code=killed, status=9/KILL".to_owned(),
+                ]);
             }
             (Control::Stop | Control::Kill, None) => self.machine(node).state = UnitState::Inactive,
         }
@@ -216,6 +238,7 @@ impl World {
     pub fn set_frozen(&mut self, pid: Pid, is_frozen: bool) {
         let server = self.network.servers.get_mut(&pid).unwrap();
         server.is_frozen = is_frozen;
-        self.machines[server.settings.node.0].set_process_state(pid, if is_frozen { 'T' } else { 'S' });
+        self.machines[server.settings.node.0]
+            .set_process_state(pid, if is_frozen { 'T' } else { 'S' });
     }
 }

@@ -20,7 +20,11 @@ impl<S: Site> Incident<S> {
             && nodes.into_iter().all(|node| {
                 let members = self.site.members(node).unwrap_or_default();
                 members.len() == expected.len()
-                    && expected == members.into_iter().map(|it| (it.name, it.is_learner)).collect()
+                    && expected
+                        == members
+                            .into_iter()
+                            .map(|it| (it.name, it.is_learner))
+                            .collect()
             })
     }
 
@@ -42,7 +46,10 @@ impl<S: Site> Incident<S> {
             all.push(keys.map_err(broken)?);
         }
         let stored = &all[0];
-        ensure(all.iter().all(|it| it == stored), "the voters have different data")?;
+        ensure(
+            all.iter().all(|it| it == stored),
+            "the voters have different data",
+        )?;
 
         let lost = self.ledger.lost(stored);
         let lost_keys = BTreeSet::from_iter(lost.iter().map(|(_, key)| key.clone()));
@@ -70,8 +77,15 @@ impl<S: Site> Incident<S> {
         let kept = stored.values.keys().filter(|it| is_from_script(it)).count();
         let names = lost_keys.iter().filter(|it| is_from_script(it));
         let names = Vec::from_iter(names.map(|key| &key[PREFIX.len()..]));
-        let given_up = if names.is_empty() { "none".to_owned() } else { names.join(" ") };
-        self.show(&format!("> result: {} voters, {kept} keys, given up: {given_up}", nodes.len()));
+        let given_up = if names.is_empty() {
+            "none".to_owned()
+        } else {
+            names.join(" ")
+        };
+        self.show(&format!(
+            "> result: {} voters, {kept} keys, given up: {given_up}",
+            nodes.len()
+        ));
         Ok(())
     }
 

@@ -37,7 +37,10 @@ impl<S: Site> Incident<S> {
     pub(crate) fn copy_directories(&mut self) -> Result<(), Fault> {
         self.site.sync_files();
         for node in self.nodes() {
-            self.shell(node, r#"rm -rf "$OLD"; mkdir -p "$OLD"; cp -a member "$OLD""#)?;
+            self.shell(
+                node,
+                r#"rm -rf "$OLD"; mkdir -p "$OLD"; cp -a member "$OLD""#,
+            )?;
         }
         Ok(())
     }
@@ -139,7 +142,11 @@ impl<S: Site> Incident<S> {
             let (path, value) = line.rsplit_once(':').unwrap();
             let holds = |directory| Path::new(path).starts_with(directory);
             let node = nodes[directories.iter().position(holds).unwrap()];
-            if self.discarded.get(&node).is_none_or(|it| !it.contains(value)) {
+            if self
+                .discarded
+                .get(&node)
+                .is_none_or(|it| !it.contains(value))
+            {
                 missing.remove(value);
             }
         }

@@ -7,8 +7,15 @@ use fastrand::Rng;
 use crate::script::{Cluster, Node, Origin, Release, Script};
 
 const REPAIR: &str = "$ kubectl etcd-replace repair --yes";
-const REPLACEMENT_STEPS: [&str; 7] =
-    ["save", "stop", "remove", "set-aside", "add", "recreate", "wait"];
+const REPLACEMENT_STEPS: [&str; 7] = [
+    "save",
+    "stop",
+    "remove",
+    "set-aside",
+    "add",
+    "recreate",
+    "wait",
+];
 const RECOVERY_STEPS: [&str; 4] = ["swap", "start", "verify", "add"];
 
 struct Generator {
@@ -23,13 +30,21 @@ pub fn incident(seed: u64) -> Script {
     let cluster = Cluster {
         size: if random.u8(..6) == 0 { 5 } else { 3 },
         release: random.choice(Release::ALL).unwrap(),
-        origin: if random.u8(..4) == 0 { Origin::Grown } else { Origin::Founded },
+        origin: if random.u8(..4) == 0 {
+            Origin::Grown
+        } else {
+            Origin::Founded
+        },
         snapshot_count: (random.u8(..3) == 0).then_some(10),
     };
     let mut nodes = Vec::from_iter(cluster.nodes());
     random.shuffle(&mut nodes);
     let lines = vec![cluster.to_string()];
-    let mut generator = Generator { random, lines, nodes };
+    let mut generator = Generator {
+        random,
+        lines,
+        nodes,
+    };
     generator.past();
     generator.failure();
     generator.sometimes(3, "writer");
@@ -69,7 +84,9 @@ impl Generator {
         match self.random.u8(..16) {
             0 => self.add(format!("kill {first}\ncorrupt {first}\nfollow")),
             1 => self.add(format!("kill {majority}\ncorrupt {majority}\nfollow")),
-            2 => self.add("backup\n$ kubectl etcd-replace recover --overwrite --snapshot backup.db --yes"),
+            2 => self.add(
+                "backup\n$ kubectl etcd-replace recover --overwrite --snapshot backup.db --yes",
+            ),
             3 | 4 => self.add(format!("rejoin {first}")),
             _ => {}
         }
@@ -88,7 +105,13 @@ impl Generator {
     }
 
     fn damage(&mut self, node: Node) -> String {
-        let line = self.pick(["corrupt N", "zero-pages N", "wipe N log", "wipe N db", "damage-log N"]);
+        let line = self.pick([
+            "corrupt N",
+            "zero-pages N",
+            "wipe N log",
+            "wipe N db",
+            "damage-log N",
+        ]);
         line.replace('N', &node.to_string())
     }
 
@@ -107,7 +130,11 @@ impl Generator {
     }
 
     fn failure(&mut self) {
-        let (a, b, last) = (self.nodes[0], self.nodes[1], self.nodes[self.nodes.len() - 1]);
+        let (a, b, last) = (
+            self.nodes[0],
+            self.nodes[1],
+            self.nodes[self.nodes.len() - 1],
+        );
         let (majority, all) = (self.majority().to_vec(), names(&self.nodes));
         let (files, halt) = (self.files(), self.pick(["kill", "stop"]));
         match self.random.u8(..18) {
@@ -176,8 +203,14 @@ impl Generator {
             }
             _ => {
                 let step = self.pick(REPLACEMENT_STEPS);
-                self.add(format!("kill {a}\ncorrupt {a}\nput 3\nuntil {step} {REPAIR}"));
-                let second = self.pick([format!("kill {b}"), format!("kill {b}\ncorrupt {b}"), String::new()]);
+                self.add(format!(
+                    "kill {a}\ncorrupt {a}\nput 3\nuntil {step} {REPAIR}"
+                ));
+                let second = self.pick([
+                    format!("kill {b}"),
+                    format!("kill {b}\ncorrupt {b}"),
+                    String::new(),
+                ]);
                 let end = self.pick(["continue", "interrupt", "interrupt"]);
                 self.add(format!("{second}\n{end}"));
             }

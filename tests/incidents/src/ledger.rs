@@ -26,7 +26,8 @@ struct State {
 
 /// Whether the script wrote this key, and not the writer in the background.
 pub(crate) fn is_from_script(key: &str) -> bool {
-    key.strip_prefix(PREFIX).is_some_and(|it| it.starts_with('s'))
+    key.strip_prefix(PREFIX)
+        .is_some_and(|it| it.starts_with('s'))
 }
 
 impl Ledger {

@@ -31,7 +31,10 @@ impl<S: Site> Incident<S> {
         }
         self.forget_destroyed_writes();
         let (line, home) = (self.with_access(line), self.site.home());
-        self.show(&format!("\n> $ {}", line.replace(&format!(" {}", self.access), "")));
+        self.show(&format!(
+            "\n> $ {}",
+            line.replace(&format!(" {}", self.access), "")
+        ));
         let has_consent = CONSENTS.iter().any(|flag| line.contains(flag));
         self.has_consent |= has_consent;
         let (earlier_runs, listed) = (runs(&home).len(), self.listed_keys());
@@ -129,7 +132,7 @@ impl<S: Site> Incident<S> {
             let choices = self.choices();
             if !choices.is_empty() {
                 self.run_printed(&choices[choice.min(choices.len() - 1)])?;
-            } else if self.last_output.code != 0
+            } else if !self.last_output.text.is_empty()
                 && let Some(node) = self.disconnected.first()
             {
                 self.play(&format!("reconnect {node}"))?;

@@ -36,14 +36,20 @@ pub(crate) fn choices(text: &str) -> Vec<Vec<String>> {
 /// Checks the output of `command`, which has begun `new_runs` operations.
 pub(crate) fn check(command: &str, output: &Output, new_runs: usize) -> Result<(), Fault> {
     let text = &output.text;
-    ensure(!text.contains("=S0") && !text.contains("=W0"), "a value is shown")?;
+    ensure(
+        !text.contains("=S0") && !text.contains("=W0"),
+        "a value is shown",
+    )?;
     if !command.contains("etcd-replace repair") {
         return Ok(());
     }
     let lines = || text.lines().map(str::trim);
     let mut seen = BTreeSet::new();
     for problem in text.lines().filter(|line| line.starts_with("- ")) {
-        ensure(seen.insert(problem), format!("a problem is shown twice\n{problem}"))?;
+        ensure(
+            seen.insert(problem),
+            format!("a problem is shown twice\n{problem}"),
+        )?;
     }
     ensure(
         new_runs == 0 || !text.contains(UNCHANGED),

@@ -132,7 +132,10 @@ pub enum Step {
     Access(String),
     Command(String),
     /// Runs a command until it begins a step of its journal.
-    Pause { step: String, command: String },
+    Pause {
+        step: String,
+        command: String,
+    },
     Continue,
     Interrupt,
     /// Runs the commands that the last command printed for this choice.
@@ -226,7 +229,8 @@ fn parse_cluster(line: &str) -> Result<Cluster, String> {
 }
 
 fn number<T: FromStr>(word: &str) -> Result<T, String> {
-    word.parse().map_err(|_| format!("{word:?} is not a number"))
+    word.parse()
+        .map_err(|_| format!("{word:?} is not a number"))
 }
 
 fn choice(word: &str) -> Result<usize, String> {

@@ -227,6 +227,14 @@ fn the_scripts_that_run_on_nodes_pass_shellcheck() {
     lab::setup::ensure_tools().unwrap();
     lab::Run::new("find")
         .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../shared"))
-        .args(["-name", "*.sh", "-exec", "shellcheck", "--shell=dash", "{}", "+"])
+        .args([
+            "-name",
+            "*.sh",
+            "-exec",
+            "shellcheck",
+            "--shell=dash",
+            "{}",
+            "+",
+        ])
         .succeed();
 }

@@ -92,7 +92,8 @@ pub async fn assess_cluster(
 }
 
 pub fn runtime() -> Result<tokio::runtime::Runtime, ShownError> {
-    machine::runtime().map_err(|error| ShownError::failed("cannot start the async runtime").caused_by(error))
+    machine::runtime()
+        .map_err(|error| ShownError::failed("cannot start the async runtime").caused_by(error))
 }
 
 /// Removes the helper pods and containers that the current thread created.

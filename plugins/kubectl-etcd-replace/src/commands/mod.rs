@@ -85,8 +85,8 @@ pub fn run(command: Command, printer: Printer) -> Result<u8, ShownError> {
         }
         _ => {}
     }
-    let runtime = machine::runtime()
-        .map_err(|error| ShownError::failed("cannot start").caused_by(error))?;
+    let runtime =
+        machine::runtime().map_err(|error| ShownError::failed("cannot start").caused_by(error))?;
     runtime.block_on(async {
         let result = match command {
             Command::Repair(args) => Box::pin(repair::run(&args, printer)).await,

@@ -110,7 +110,10 @@ pub struct Halted {
 
 /// Runs an operation that the user has confirmed. Prints nothing to stdout. The choices of the refusals in `asked` are
 /// not printed, because the caller turns them into a question.
-pub async fn perform<O: Operation>(operation: &mut O, asked: &[RefusalId]) -> Result<Report, Halted> {
+pub async fn perform<O: Operation>(
+    operation: &mut O,
+    asked: &[RefusalId],
+) -> Result<Report, Halted> {
     let mut halt = match interruptible(operation, run::execute).await {
         Ok(report) => return Ok(report),
         Err(halt) => halt,
@@ -123,7 +126,10 @@ pub async fn perform<O: Operation>(operation: &mut O, asked: &[RefusalId]) -> Re
         }
     }
     let exit_code = report_halt(operation, halt);
-    Err(Halted { exit_code, refusals })
+    Err(Halted {
+        exit_code,
+        refusals,
+    })
 }
 
 /// Asks for confirmation unless `yes` is set, and then undoes an unfinished run.

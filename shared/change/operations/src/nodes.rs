@@ -14,7 +14,7 @@ use engine::{Context, Failure};
 use machine::Machine;
 use member_manager::view::Obstacle;
 use member_manager::{MemberManager, NodeRequest, OpenOutcome};
-use model::{Observation};
+use model::Observation;
 use planner::{Refusal, RefusalId};
 
 use crate::abandon::lock_file_refusal;
@@ -72,9 +72,9 @@ pub async fn try_open(
     may_use_pod: bool,
 ) -> Result<Option<ReachedNode>, ShownError> {
     let machine = request.discovered_node().and_then(|node| node.machine.ok());
-    let is_container = request.process.is_some_and(|process| {
-        process.is_plain_container()
-    });
+    let is_container = request
+        .process
+        .is_some_and(|process| process.is_plain_container());
     if machine.is_none() && !is_container && !may_use_pod {
         return Ok(None);
     }

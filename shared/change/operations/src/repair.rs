@@ -42,7 +42,11 @@ impl Work {
 }
 
 /// The refusals during an operation that a repair turns into its question about which data to keep.
-pub const DATA_QUESTIONS: [RefusalId; 2] = [RefusalId::MoreDataThanHere, RefusalId::LogDiffers];
+pub const DATA_QUESTIONS: [RefusalId; 3] = [
+    RefusalId::MoreDataThanHere,
+    RefusalId::LogDiffers,
+    RefusalId::NewerDataExists,
+];
 
 pub enum Performed {
     Done(Box<Report>),
@@ -216,7 +220,11 @@ impl Reviewed {
             if let Some(Operation::Replace { also_remove, .. }) = command.operation()
                 && !also_remove.is_empty()
             {
-                environment.options.choices.also_remove.clone_from(also_remove);
+                environment
+                    .options
+                    .choices
+                    .also_remove
+                    .clone_from(also_remove);
                 return self.replace(environment, member).await;
             }
         }
@@ -264,9 +272,11 @@ impl Reviewed {
         if !self.presenter.review(&plan, self.consent).await? {
             return Ok(Performed::Declined);
         }
-        Ok(match Box::pin(command::perform(operation, &DATA_QUESTIONS)).await {
-            Ok(report) => Performed::Done(Box::new(report)),
-            Err(halted) => Performed::Halted(halted),
-        })
+        Ok(
+            match Box::pin(command::perform(operation, &DATA_QUESTIONS)).await {
+                Ok(report) => Performed::Done(Box::new(report)),
+                Err(halted) => Performed::Halted(halted),
+            },
+        )
     }
 }

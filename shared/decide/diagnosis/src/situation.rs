@@ -142,7 +142,10 @@ impl ClusterView<'_> {
 
     /// Returns our `stop` command if it would run, or else the supervisor's own.
     pub(crate) fn stop_command(&self, member: &MemberView<'_>) -> Option<Command> {
-        if self.restart_command(member).is_some() && self.stop_refusal(member).is_none() {
+        if member.listed().is_some()
+            && self.restart_command(member).is_some()
+            && self.stop_refusal(member).is_none()
+        {
             let stop = Operation::Stop {
                 member: member.cli_name(),
             };

@@ -34,7 +34,9 @@ impl Distribution {
         use Distribution::*;
         match self {
             Rke2 | K3s => true,
-            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => false,
+            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => {
+                false
+            }
             Operator | StatefulSet => false,
         }
     }
@@ -44,7 +46,9 @@ impl Distribution {
         use Distribution::*;
         match self {
             Rke2 | K3s => true,
-            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => false,
+            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => {
+                false
+            }
             Operator | StatefulSet => false,
         }
     }
@@ -54,7 +58,9 @@ impl Distribution {
         use Distribution::*;
         match self {
             Rke2 | K3s => true,
-            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => false,
+            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => {
+                false
+            }
             Operator | StatefulSet => false,
         }
     }
@@ -64,7 +70,9 @@ impl Distribution {
         use Distribution::*;
         match self {
             Rke2 | K3s => true,
-            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => false,
+            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => {
+                false
+            }
             Operator | StatefulSet => false,
         }
     }
@@ -74,7 +82,9 @@ impl Distribution {
         use Distribution::*;
         match self {
             Rke2 | K3s => true,
-            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => false,
+            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => {
+                false
+            }
             Operator | StatefulSet => false,
         }
     }

@@ -62,7 +62,9 @@ pub fn choose<'k>(
                 || key
                     .containers()
                     .any(|it| is_direct(&it) && went_with(key, &it)))
-            && filter.since.is_none_or(|since| time.is_some_and(|it| since.duration_since(it) <= TIME_ERROR))
+            && filter
+                .since
+                .is_none_or(|since| time.is_some_and(|it| since.duration_since(it) <= TIME_ERROR))
             && filter
                 .labels
                 .zip(objects.get(key))

@@ -78,7 +78,8 @@ pub fn groups(objects: &Objects, deletions: &Deletions) -> Vec<Group> {
                     members.iter().all(|it| has(it.1, *label))
                         && !later.iter().any(|it| has(it.1, *label))
                 });
-            let since = time.and_then(|it| it.checked_sub(PAUSE / 2 - crate::choice::TIME_ERROR).ok());
+            let since =
+                time.and_then(|it| it.checked_sub(PAUSE / 2 - crate::choice::TIME_ERROR).ok());
             let since =
                 since.filter(|_| namespace.is_some() && (later.is_empty() || label.is_some()));
             let mut keys = Vec::from_iter(members.iter().map(|it| it.1.clone()));

@@ -39,7 +39,13 @@ pub enum Progress {
 
 impl Call {
     pub fn new(pid: Pid, method: &str, body: Vec<u8>) -> Self {
-        Self { pid, method: method.to_owned(), body, deadline: None, request: None }
+        Self {
+            pid,
+            method: method.to_owned(),
+            body,
+            deadline: None,
+            request: None,
+        }
     }
 
     fn decode<T: Message + Default>(&self) -> T {
@@ -61,11 +67,17 @@ impl Network {
             answer = self.begin(call).transpose();
         }
         if let Some(id) = call.request {
-            answer = self.server(call.pid).answers.get_mut(&id).and_then(Option::take);
+            answer = self
+                .server(call.pid)
+                .answers
+                .get_mut(&id)
+                .and_then(Option::take);
         }
         match answer {
             Some(answer) => Progress::Answered(answer),
-            None if clock::now() >= deadline => Progress::Answered(Err("etcdserver: request timed out")),
+            None if clock::now() >= deadline => {
+                Progress::Answered(Err("etcdserver: request timed out"))
+            }
             None => Progress::Waiting,
         }
     }
@@ -85,8 +97,10 @@ impl Network {
         let (pid, is_current) = (call.pid, self.is_current(call.pid));
         let server = self.server(pid);
         let is_3_4 = server.settings.release == Release::V3_4_23;
-        let is_serializable = call.method == "Range" && call.decode::<pb::PbRangeRequest>().serializable;
-        let is_for_learners = is_serializable || call.method == "Status" || (call.method == "Snapshot" && !is_3_4);
+        let is_serializable =
+            call.method == "Range" && call.decode::<pb::PbRangeRequest>().serializable;
+        let is_for_learners =
+            is_serializable || call.method == "Status" || (call.method == "Snapshot" && !is_3_4);
         if server.is_learner() && !is_for_learners {
             return Err("etcdserver: rpc not supported for learner");
         }
@@ -98,13 +112,19 @@ impl Network {
             "MemberList" if call.decode::<bool>() && !is_3_4 && !is_current => return Ok(None),
             "MemberList" => {
                 let members = server.member_list();
-                return Ok(Some(pb::PbMemberListResponse { header, members }.encode_to_vec()));
+                return Ok(Some(
+                    pb::PbMemberListResponse { header, members }.encode_to_vec(),
+                ));
             }
             "HashKV" => {
                 let response = pb::PbHashKvResponse {
                     header,
                     hash: server.store.hash(call.decode())?,
-                    compact_revision: if server.store.compacted() > 0 { server.store.compacted() } else { -1 },
+                    compact_revision: if server.store.compacted() > 0 {
+                        server.store.compacted()
+                    } else {
+                        -1
+                    },
                     ..Default::default()
                 };
                 return Ok(Some(response.encode_to_vec()));
@@ -113,7 +133,13 @@ impl Network {
                 server.commit_database();
                 let mut blob = server.store.to_bytes();
                 blob.extend(Sha256::digest(&blob));
-                return Ok(Some(pb::PbSnapshotResponse { blob, ..Default::default() }.encode_to_vec()));
+                return Ok(Some(
+                    pb::PbSnapshotResponse {
+                        blob,
+                        ..Default::default()
+                    }
+                    .encode_to_vec(),
+                ));
             }
             "Defragment" => {
                 server.database.set_len(0).unwrap();
@@ -128,7 +154,9 @@ impl Network {
                     return Ok(None);
                 };
                 change.request = self.server(pid).await_request();
-                call.request = self.propose(pid, change.entry(0, 0)).then_some(change.request);
+                call.request = self
+                    .propose(pid, change.entry(0, 0))
+                    .then_some(change.request);
                 return Ok(None);
             }
             "Put" => request.put = Some(call.decode()),
@@ -138,15 +166,33 @@ impl Network {
             "LeaseRevoke" => request.revocation = Some(call.decode()),
             "LeaseGrant" => {
                 let id = (server.next_request() << 1 >> 1).cast_signed();
-                request.grant = Some(pb::PbLeaseGrantRequest { id, ..call.decode() });
+                request.grant = Some(pb::PbLeaseGrantRequest {
+                    id,
+                    ..call.decode()
+                });
             }
             method => panic!("the simulated etcd does not support {method}"),
         }
-        let bytes = server.store.file_bytes.max(server.store.bytes_in_use()) + call.body.len() as u64;
+        let bytes =
+            server.store.file_bytes.max(server.store.bytes_in_use()) + call.body.len() as u64;
         if request.adds_data() && bytes > server.settings.quota() {
-            let alarm = Some(pb::PbAlarmRequest { action: 1, member_id: server.id(), alarm: 1 });
-            server.say("warn", "alarm raised", serde_json::json!({"alarm": "NOSPACE"}));
-            self.propose_request(pid, Request { alarm, ..Request::default() });
+            let alarm = Some(pb::PbAlarmRequest {
+                action: 1,
+                member_id: server.id(),
+                alarm: 1,
+            });
+            server.say(
+                "warn",
+                "alarm raised",
+                serde_json::json!({"alarm": "NOSPACE"}),
+            );
+            self.propose_request(
+                pid,
+                Request {
+                    alarm,
+                    ..Request::default()
+                },
+            );
             return Err(NO_SPACE);
         }
         call.request = self.propose_request(pid, request);
@@ -158,16 +204,32 @@ impl Network {
         let lease = leader.store.bucket("lease").get(&id.to_be_bytes()[..]);
         let ttl = lease.map_or(0, |it| Lease::decode(&it[..]).unwrap().ttl);
         leader.lease_deadlines.remove(&id);
-        Some(pb::PbLeaseKeepAliveResponse { header: leader.header(), id, ttl }.encode_to_vec())
+        Some(
+            pb::PbLeaseKeepAliveResponse {
+                header: leader.header(),
+                id,
+                ttl,
+            }
+            .encode_to_vec(),
+        )
     }
 
     /// etcd's `--strict-reconfig-check`.
     fn check_member_change(&self, call: &Call) -> Result<Option<ConfChange>, &'static str> {
         let server = &self.servers[&call.pid];
         let (members, voters) = (&server.membership.members, server.membership.voters());
-        let started = |except: u64| voters.iter().filter(|id| **id != except && !members[id].name.is_empty()).count();
+        let started = |except: u64| {
+            voters
+                .iter()
+                .filter(|id| **id != except && !members[id].name.is_empty())
+                .count()
+        };
         let is_settled = |id: &&u64| {
-            **id == server.id() || server.peers.get(id).is_some_and(|since| clock::now() - *since >= HEALTH_INTERVAL)
+            **id == server.id()
+                || server
+                    .peers
+                    .get(id)
+                    .is_some_and(|since| clock::now() - *since >= HEALTH_INTERVAL)
         };
         let connected = voters.iter().filter(is_settled).count();
         if call.method == "MemberAdd" {
@@ -185,7 +247,9 @@ impl Network {
                 return Err(UNHEALTHY);
             }
             return Ok(Some(ConfChange::adding(&Member {
-                id: hashed_id(format!("{}{}", request.peer_ur_ls[0], clock::now().as_secs()).as_bytes()),
+                id: hashed_id(
+                    format!("{}{}", request.peer_ur_ls[0], clock::now().as_secs()).as_bytes(),
+                ),
                 peer_urls: request.peer_ur_ls,
                 is_learner: request.is_learner,
                 ..Member::default()
@@ -209,8 +273,14 @@ impl Network {
             if followers.get(&id).is_some_and(|it| it.matched * 10 >= leader.last().index * 9));
         match (is_learner, is_in_sync) {
             (false, _) => Err(NOT_LEARNER),
-            (true, false) => Err("etcdserver: can only promote a learner member which is in sync with leader"),
-            (true, true) => Ok(Some(ConfChange::adding(&Member { id, is_promotion: true, ..Member::default() }))),
+            (true, false) => {
+                Err("etcdserver: can only promote a learner member which is in sync with leader")
+            }
+            (true, true) => Ok(Some(ConfChange::adding(&Member {
+                id,
+                is_promotion: true,
+                ..Member::default()
+            }))),
         }
     }
 
@@ -220,7 +290,13 @@ impl Network {
         let (version, is_current) = (server.settings.release.version(), self.is_current(pid));
         let unhealthy = |reason| (503, format!(r#"{{"health":"false","reason":"{reason}"}}"#));
         Some(match path {
-            "/version" => (200, format!(r#"{{"etcdserver":"{version}","etcdcluster":"{}.0"}}"#, &version[..3])),
+            "/version" => (
+                200,
+                format!(
+                    r#"{{"etcdserver":"{version}","etcdcluster":"{}.0"}}"#,
+                    &version[..3]
+                ),
+            ),
             _ if !server.is_ready => return None,
             "/metrics" => (200, server.metrics()),
             "/health" if !server.alarms().is_empty() => unhealthy("ALARM NOSPACE"),
@@ -251,12 +327,25 @@ impl Server {
             client_ur_ls: member.client_urls,
             is_learner: member.is_learner,
         };
-        self.membership.members.values().cloned().map(listed).collect()
+        self.membership
+            .members
+            .values()
+            .cloned()
+            .map(listed)
+            .collect()
     }
 
     fn status(&mut self) -> pb::PbStatusResponse {
-        let mut errors = Vec::from_iter(self.leader().is_none().then(|| "etcdserver: no leader".to_owned()));
-        errors.extend(self.alarms().iter().map(|it| format!("memberID:{} alarm:NOSPACE ", it.member_id)));
+        let mut errors = Vec::from_iter(
+            self.leader()
+                .is_none()
+                .then(|| "etcdserver: no leader".to_owned()),
+        );
+        errors.extend(
+            self.alarms()
+                .iter()
+                .map(|it| format!("memberID:{} alarm:NOSPACE ", it.member_id)),
+        );
         let in_use = self.store.bytes_in_use();
         pb::PbStatusResponse {
             header: self.header(),
@@ -274,16 +363,28 @@ impl Server {
     }
 
     fn range(&self, request: &pb::PbRangeRequest) -> Answer {
-        let mut kvs = self.store.range(&request.key, &request.range_end, request.revision)?;
+        let mut kvs = self
+            .store
+            .range(&request.key, &request.range_end, request.revision)?;
         let count = kvs.len() as i64;
         if request.count_only || request.limit > 0 {
-            kvs.truncate(if request.count_only { 0 } else { request.limit as usize });
+            kvs.truncate(if request.count_only {
+                0
+            } else {
+                request.limit as usize
+            });
         }
         for record in kvs.iter_mut().filter(|_| request.keys_only) {
             record.value.clear();
         }
         let more = request.limit > 0 && count > request.limit;
-        Ok(pb::PbRangeResponse { header: self.header(), kvs, more, count }.encode_to_vec())
+        Ok(pb::PbRangeResponse {
+            header: self.header(),
+            kvs,
+            more,
+            count,
+        }
+        .encode_to_vec())
     }
 
     fn metrics(&self) -> String {
@@ -292,20 +393,40 @@ impl Server {
         for (name, value) in [
             ("etcd_server_has_leader", u64::from(self.leader().is_some())),
             ("etcd_server_quota_backend_bytes", self.settings.quota()),
-            ("etcd_mvcc_db_total_size_in_bytes", self.store.file_bytes.max(in_use)),
+            (
+                "etcd_mvcc_db_total_size_in_bytes",
+                self.store.file_bytes.max(in_use),
+            ),
             ("etcd_mvcc_db_total_size_in_use_in_bytes", in_use),
-            ("etcd_debugging_mvcc_current_revision", self.store.revision.unsigned_abs()),
-            ("etcd_debugging_mvcc_compact_revision", self.store.compacted().unsigned_abs()),
-            ("process_start_time_seconds", clock::timestamp(self.started_at).as_second().unsigned_abs()),
+            (
+                "etcd_debugging_mvcc_current_revision",
+                self.store.revision.unsigned_abs(),
+            ),
+            (
+                "etcd_debugging_mvcc_compact_revision",
+                self.store.compacted().unsigned_abs(),
+            ),
+            (
+                "process_start_time_seconds",
+                clock::timestamp(self.started_at).as_second().unsigned_abs(),
+            ),
         ] {
             writeln!(page, "{name} {value}").unwrap();
         }
         for peer in self.membership.members.keys().filter(|peer| **peer != id) {
             let is_active = u8::from(self.peers.contains_key(peer));
-            writeln!(page, "etcd_network_active_peers{{Local=\"{id:x}\",Remote=\"{peer:x}\"}} {is_active}").unwrap();
+            writeln!(
+                page,
+                "etcd_network_active_peers{{Local=\"{id:x}\",Remote=\"{peer:x}\"}} {is_active}"
+            )
+            .unwrap();
             if is_active == 1 {
                 let bytes = clock::now().as_millis();
-                writeln!(page, "etcd_network_peer_received_bytes_total{{From=\"{peer:x}\"}} {bytes}").unwrap();
+                writeln!(
+                    page,
+                    "etcd_network_peer_received_bytes_total{{From=\"{peer:x}\"}} {bytes}"
+                )
+                .unwrap();
             }
         }
         page

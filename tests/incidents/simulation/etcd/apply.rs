@@ -70,7 +70,11 @@ impl Server {
             self.applied = entry.index;
             self.apply(&entry);
         }
-        let count = self.settings.get("snapshot-count").parse().unwrap_or(100_000);
+        let count = self
+            .settings
+            .get("snapshot-count")
+            .parse()
+            .unwrap_or(100_000);
         if self.applied - self.snapshot_index > count {
             self.store.set_consistent_index(self.consistent_index);
             self.commit_database();
@@ -126,7 +130,10 @@ impl Server {
     }
 
     fn store_member(&mut self, id: u64) {
-        let (key, value) = (format!("{id:x}"), serde_json::to_vec(&self.membership.members[&id]));
+        let (key, value) = (
+            format!("{id:x}"),
+            serde_json::to_vec(&self.membership.members[&id]),
+        );
         // This release never updates an entry, so it stores no promotion and no name (etcd#19557).
         let is_ignored = self.settings.release == Release::V3_5_16
             && self.store.bucket("members").contains_key(key.as_bytes());
@@ -136,11 +143,16 @@ impl Server {
     }
 
     fn apply_v2(&mut self, request: &V2Request, is_stored: bool) -> Answer {
-        let id = request.path.split('/').nth(3).map(|it| u64::from_str_radix(it, 16).unwrap());
+        let id = request
+            .path
+            .split('/')
+            .nth(3)
+            .map(|it| u64::from_str_radix(it, 16).unwrap());
         let Some(id) = id else {
             self.membership.version = Some(request.value.clone());
             if is_stored {
-                self.store.set("cluster", "clusterVersion", request.value.clone());
+                self.store
+                    .set("cluster", "clusterVersion", request.value.clone());
             }
             return Ok(Vec::new());
         };
@@ -159,7 +171,12 @@ impl Server {
     }
 
     fn change_members(&mut self, change: &ConfChange, is_stored: bool) -> Answer {
-        let (id, Membership { members, removed, .. }) = (change.member, &mut self.membership);
+        let (
+            id,
+            Membership {
+                members, removed, ..
+            },
+        ) = (change.member, &mut self.membership);
         if removed.contains(&id) {
             return Err(NOT_FOUND);
         }
@@ -168,10 +185,17 @@ impl Server {
             removed.insert(id);
             self.first_peers.members.remove(&id);
             if is_stored {
-                self.store.change_bucket("members").remove(format!("{id:x}").as_bytes());
-                self.store.set("members_removed", format!("{id:x}"), "removed");
+                self.store
+                    .change_bucket("members")
+                    .remove(format!("{id:x}").as_bytes());
+                self.store
+                    .set("members_removed", format!("{id:x}"), "removed");
             }
-            self.say("info", "removed member", json!({"removed-remote-peer-id": format!("{id:x}")}));
+            self.say(
+                "info",
+                "removed member",
+                json!({"removed-remote-peer-id": format!("{id:x}")}),
+            );
             if id == self.id() {
                 self.exit = Some(removal());
             }
@@ -179,7 +203,9 @@ impl Server {
             let member: Member = serde_json::from_slice(&change.context).unwrap();
             if member.is_promotion {
                 let learner = members.get_mut(&id).ok_or(NOT_FOUND)?;
-                std::mem::take(&mut learner.is_learner).then_some(()).ok_or(NOT_LEARNER)?;
+                std::mem::take(&mut learner.is_learner)
+                    .then_some(())
+                    .ok_or(NOT_LEARNER)?;
             } else if members.contains_key(&id) {
                 return Err("etcdserver: member ID already exist");
             } else if members.values().any(|it| it.peer_urls == member.peer_urls) {
@@ -195,20 +221,32 @@ impl Server {
         }
         if is_stored && self.settings.release > Release::V3_4_23 {
             let state = self.membership.conf_state();
-            let text = json!({"voters": state.voters, "learners": state.learners, "auto_leave": false});
+            let text =
+                json!({"voters": state.voters, "learners": state.learners, "auto_leave": false});
             self.store.set("meta", "confState", text.to_string());
         }
         let members = self.member_list();
-        let (header, member) = (self.header(), members.iter().find(|it| it.id == id).cloned());
-        Ok(match change.kind == REMOVE || change.context.ends_with(b"\"isPromote\":true}") {
-            true => pb::PbMemberListResponse { header, members }.encode_to_vec(),
-            false => pb::PbMemberAddResponse { header, member, members }.encode_to_vec(),
-        })
+        let (header, member) = (
+            self.header(),
+            members.iter().find(|it| it.id == id).cloned(),
+        );
+        Ok(
+            match change.kind == REMOVE || change.context.ends_with(b"\"isPromote\":true}") {
+                true => pb::PbMemberListResponse { header, members }.encode_to_vec(),
+                false => pb::PbMemberAddResponse {
+                    header,
+                    member,
+                    members,
+                }
+                .encode_to_vec(),
+            },
+        )
     }
 
     pub(super) fn alarms(&self) -> Vec<pb::PbAlarmMember> {
         let keys = self.store.bucket("alarm").keys();
-        keys.map(|key| pb::PbAlarmMember::decode(&key[..]).unwrap()).collect()
+        keys.map(|key| pb::PbAlarmMember::decode(&key[..]).unwrap())
+            .collect()
     }
 
     fn apply_v3(&mut self, request: Request) -> Answer {
@@ -223,18 +261,32 @@ impl Server {
         } else if let Some(compaction) = request.compaction {
             self.store.compact(compaction.revision)?;
         } else if let Some(pb::PbLeaseGrantRequest { id, ttl }) = request.grant {
-            self.store.set("lease", id.to_be_bytes(), Lease { id, ttl }.encode_to_vec());
-            let response = pb::PbLeaseGrantResponse { header: self.header(), id, ttl, error: String::new() };
+            self.store
+                .set("lease", id.to_be_bytes(), Lease { id, ttl }.encode_to_vec());
+            let response = pb::PbLeaseGrantResponse {
+                header: self.header(),
+                id,
+                ttl,
+                error: String::new(),
+            };
             return Ok(response.encode_to_vec());
         } else if let Some(pb::PbLeaseRevokeRequest { id }) = request.revocation {
-            let lease = self.store.change_bucket("lease").remove(&id.to_be_bytes()[..]);
+            let lease = self
+                .store
+                .change_bucket("lease")
+                .remove(&id.to_be_bytes()[..]);
             lease.ok_or("etcdserver: requested lease not found")?;
             for record in self.store.range(&[0], &[0], 0)? {
                 if record.lease == id {
                     self.store.delete(record.key);
                 }
             }
-        } else if let Some(pb::PbAlarmRequest { action, member_id, alarm }) = request.alarm {
+        } else if let Some(pb::PbAlarmRequest {
+            action,
+            member_id,
+            alarm,
+        }) = request.alarm
+        {
             let key = pb::PbAlarmMember { member_id, alarm }.encode_to_vec();
             match action {
                 1 => self.store.set("alarm", key, []),
@@ -251,7 +303,12 @@ impl Server {
         // The other responses are only a header.
         Ok(match alarms {
             Some(alarms) => pb::PbAlarmResponse { header, alarms }.encode_to_vec(),
-            None => pb::PbTxnResponse { header, succeeded, responses: Vec::new() }.encode_to_vec(),
+            None => pb::PbTxnResponse {
+                header,
+                succeeded,
+                responses: Vec::new(),
+            }
+            .encode_to_vec(),
         })
     }
 
@@ -260,12 +317,20 @@ impl Server {
         let succeeded = request.compare.iter().all(|compare| {
             let record = self.store.get(&compare.key);
             match &compare.target_union {
-                Some(pb::PbTargetUnion::Value(value)) => record.is_some_and(|it| it.value == *value),
-                Some(pb::PbTargetUnion::ModRevision(at)) => record.map_or(0, |it| it.mod_revision) == *at,
+                Some(pb::PbTargetUnion::Value(value)) => {
+                    record.is_some_and(|it| it.value == *value)
+                }
+                Some(pb::PbTargetUnion::ModRevision(at)) => {
+                    record.map_or(0, |it| it.mod_revision) == *at
+                }
                 _ => record.is_none(),
             }
         });
-        for operation in if succeeded { request.success } else { request.failure } {
+        for operation in if succeeded {
+            request.success
+        } else {
+            request.failure
+        } {
             match operation.request {
                 Some(pb::PbTxnOpRequest::RequestPut(put)) => self.store.put(put),
                 Some(pb::PbTxnOpRequest::RequestDeleteRange(range)) => self.store.delete(range.key),
@@ -289,7 +354,11 @@ pub(super) fn removal() -> Exit {
     let error = json!({"error": "the member has been permanently removed from the cluster"});
     let lines = vec![
         log_line("warn", "server error", error),
-        log_line("warn", "data-dir used by this member must be removed", json!({})),
+        log_line(
+            "warn",
+            "data-dir used by this member must be removed",
+            json!({}),
+        ),
     ];
     Exit { status: 0, lines }
 }

@@ -47,7 +47,11 @@ impl ConfChange {
     pub fn adding(member: &Member) -> Self {
         Self {
             request: 0,
-            kind: if member.is_learner { ADD_LEARNER } else { ADD_VOTER },
+            kind: if member.is_learner {
+                ADD_LEARNER
+            } else {
+                ADD_VOTER
+            },
             member: member.id,
             context: serde_json::to_vec(member).unwrap(),
         }
@@ -99,13 +103,17 @@ impl Membership {
     }
 
     pub fn derived_cluster_id(&self) -> u64 {
-        hashed_id(&Vec::from_iter(self.members.keys().flat_map(|id| id.to_be_bytes())))
+        hashed_id(&Vec::from_iter(
+            self.members.keys().flat_map(|id| id.to_be_bytes()),
+        ))
     }
 
     /// The entries with which the log of a new cluster begins.
     pub fn bootstrap_entries(&self) -> Vec<Entry> {
         let members = self.members.values().zip(1..);
-        members.map(|(member, index)| ConfChange::adding(member).entry(1, index)).collect()
+        members
+            .map(|(member, index)| ConfChange::adding(member).entry(1, index))
+            .collect()
     }
 
     pub fn named(&self, name: &str) -> Option<&Member> {

@@ -44,7 +44,11 @@ impl Network {
     fn connect_peers(&mut self, pid: Pid) {
         let server = &self.servers[&pid];
         let (mut connected, mut is_removed, mut stranger) = (Vec::new(), false, None);
-        let known = server.first_peers.members.iter().chain(&server.membership.members);
+        let known = server
+            .first_peers
+            .members
+            .iter()
+            .chain(&server.membership.members);
         for (id, member) in BTreeMap::from_iter(known) {
             connected.extend(self.peer(server, *id).map(|_| *id));
             for (_, other) in self.reachable(&server.settings) {
@@ -62,13 +66,21 @@ impl Network {
         for id in connected {
             if let std::collections::btree_map::Entry::Vacant(entry) = server.peers.entry(id) {
                 entry.insert(clock::now());
-                server.say("info", "peer became active", json!({"peer-id": format!("{id:x}")}));
+                server.say(
+                    "info",
+                    "peer became active",
+                    json!({"peer-id": format!("{id:x}")}),
+                );
             }
         }
         if let Some((id, cluster)) = stranger.filter(|_| clock::now().as_millis() % 2000 < 250) {
             let fields = json!({"remote-peer-id": format!("{id:x}"), "remote-peer-cluster-id": format!("{cluster:x}"),
                 "local-member-cluster-id": format!("{:x}", server.identity.cluster)});
-            server.say("warn", "request sent was ignored by remote peer due to cluster ID mismatch", fields);
+            server.say(
+                "warn",
+                "request sent was ignored by remote peer due to cluster ID mismatch",
+                fields,
+            );
         }
         if is_removed {
             server.exit = Some(removal());
@@ -91,11 +103,18 @@ impl Network {
             let voter = &self.servers[it];
             voter.leader().is_none() || now - voter.heard_at > ELECTION_TIMEOUT
         });
-        let term = asked.iter().map(|it| self.servers[it].state.term).fold(server.state.term, u64::max) + 1;
+        let term = asked
+            .iter()
+            .map(|it| self.servers[it].state.term)
+            .fold(server.state.term, u64::max)
+            + 1;
         asked.retain(|it| order(&self.servers[it]) <= order(server));
         let (id, has_won) = (server.id(), asked.len() + 1 >= server.membership.quorum());
         let server = self.server(pid);
-        let message = format!("{id:x} is starting a new election at term {}", server.state.term);
+        let message = format!(
+            "{id:x} is starting a new election at term {}",
+            server.state.term
+        );
         server.say("info", &message, json!({}));
         // From 3.5 on, a candidate first asks whether it would win.
         if has_won || server.settings.release == Release::V3_4_23 {
@@ -110,9 +129,18 @@ impl Network {
 
     fn become_leader(&mut self, pid: Pid) {
         let server = self.server(pid);
-        (server.role, server.heard_at) = (Role::Leader { followers: BTreeMap::new() }, clock::now());
+        (server.role, server.heard_at) = (
+            Role::Leader {
+                followers: BTreeMap::new(),
+            },
+            clock::now(),
+        );
         server.lease_deadlines.clear();
-        let message = format!("{:x} became leader at term {}", server.id(), server.state.term);
+        let message = format!(
+            "{:x} became leader at term {}",
+            server.id(),
+            server.state.term
+        );
         server.say("info", &message, json!({}));
         self.propose(pid, Entry::default());
     }
@@ -136,10 +164,16 @@ impl Network {
     pub fn shut_down(&mut self, pid: Pid) {
         let server = self.server(pid);
         server.is_frozen = false;
-        server.say("info", "received signal; shutting down", json!({"signal": "terminated"}));
+        server.say(
+            "info",
+            "received signal; shutting down",
+            json!({"signal": "terminated"}),
+        );
         if server.is_leader() {
             let voters = server.membership.voters();
-            let _ = voters.into_iter().any(|id| self.transfer_leadership(pid, id));
+            let _ = voters
+                .into_iter()
+                .any(|id| self.transfer_leadership(pid, id));
         }
         self.server(pid).wal.sync();
     }
@@ -148,7 +182,9 @@ impl Network {
         let server = &self.servers[&pid];
         match server.is_leader() {
             true => Some(pid),
-            false => self.peer(server, server.leader()?).filter(|it| self.servers[it].is_leader()),
+            false => self
+                .peer(server, server.leader()?)
+                .filter(|it| self.servers[it].is_leader()),
         }
     }
 
@@ -158,7 +194,11 @@ impl Network {
             return false;
         };
         let server = self.server(leader);
-        server.append(&[Entry { term: server.state.term, index: server.last().index + 1, ..entry }]);
+        server.append(&[Entry {
+            term: server.state.term,
+            index: server.last().index + 1,
+            ..entry
+        }]);
         self.replicate(leader);
         true
     }
@@ -166,13 +206,33 @@ impl Network {
     pub(super) fn propose_request(&mut self, pid: Pid, mut request: Request) -> Option<u64> {
         let id = self.server(pid).await_request();
         request.header = RequestHeader { id };
-        self.propose(pid, Entry { data: request.encode_to_vec(), ..Entry::default() }).then_some(id)
+        self.propose(
+            pid,
+            Entry {
+                data: request.encode_to_vec(),
+                ..Entry::default()
+            },
+        )
+        .then_some(id)
     }
 
     fn propose_v2(&mut self, pid: Pid, path: String, value: String) {
         let (id, method) = (self.server(pid).await_request(), "PUT".to_owned());
-        let data = V2Request { id, method, path, value, waits: false }.encode_to_vec();
-        self.propose(pid, Entry { data, ..Entry::default() });
+        let data = V2Request {
+            id,
+            method,
+            path,
+            value,
+            waits: false,
+        }
+        .encode_to_vec();
+        self.propose(
+            pid,
+            Entry {
+                data,
+                ..Entry::default()
+            },
+        );
     }
 
     fn publish(&mut self, pid: Pid) {
@@ -181,13 +241,22 @@ impl Network {
         if server.is_ready || !server.is_active() || now < server.publish_at {
             return;
         }
-        if now - server.started_at > REQUEST_TIMEOUT && (now - server.started_at).as_millis() % 7000 < 250 {
+        if now - server.started_at > REQUEST_TIMEOUT
+            && (now - server.started_at).as_millis() % 7000 < 250
+        {
             let error = json!({"error": "etcdserver: request timed out"});
-            server.say("warn", "failed to publish local member to cluster through raft", error);
+            server.say(
+                "warn",
+                "failed to publish local member to cluster through raft",
+                error,
+            );
         }
         if has_leader {
             server.publish_at = now + REQUEST_TIMEOUT;
-            let (settings, path) = (&server.settings, format!("/0/members/{:x}/attributes", server.id()));
+            let (settings, path) = (
+                &server.settings,
+                format!("/0/members/{:x}/attributes", server.id()),
+            );
             let value = json!({"name": settings.get("name"), "clientURLs": [settings.get("advertise-client-urls")]});
             self.propose_v2(pid, path, value.to_string());
         }
@@ -206,9 +275,21 @@ impl Network {
         for lease in server.store.bucket("lease").clone().values() {
             let Lease { id, ttl } = Lease::decode(&lease[..]).unwrap();
             let first_deadline = now + Duration::from_secs(ttl.unsigned_abs());
-            if *self.server(pid).lease_deadlines.entry(id).or_insert(first_deadline) < now {
+            if *self
+                .server(pid)
+                .lease_deadlines
+                .entry(id)
+                .or_insert(first_deadline)
+                < now
+            {
                 let revocation = Some(pb::PbLeaseRevokeRequest { id });
-                self.propose_request(pid, Request { revocation, ..Request::default() });
+                self.propose_request(
+                    pid,
+                    Request {
+                        revocation,
+                        ..Request::default()
+                    },
+                );
             }
         }
     }
@@ -220,7 +301,10 @@ impl Network {
         if self.reached_voters(&leader) >= leader.membership.quorum() {
             leader.heard_at = clock::now();
         } else if clock::now() - leader.heard_at > ELECTION_TIMEOUT {
-            let message = format!("{:x} stepped down to follower since quorum is not active", leader.id());
+            let message = format!(
+                "{:x} stepped down to follower since quorum is not active",
+                leader.id()
+            );
             leader.say("warn", &message, json!({}));
             leader.lose_leader();
         }
@@ -234,14 +318,19 @@ impl Network {
         };
         let mut followers = followers.clone();
         for id in Vec::from_iter(leader.membership.members.keys().copied()) {
-            let Some(pid) = self.peer(leader, id) else { continue };
+            let Some(pid) = self.peer(leader, id) else {
+                continue;
+            };
             let server = self.server(pid);
             if server.state.term > leader.state.term {
                 leader.enter_term(server.state.term, 0);
                 return false;
             }
             if !server.is_leader() || server.state.term < leader.state.term {
-                let first = Follower { matched: 0, next: leader.last().index + 1 };
+                let first = Follower {
+                    matched: 0,
+                    next: leader.last().index + 1,
+                };
                 server.follow(leader, followers.entry(id).or_insert(first));
             }
         }
@@ -253,7 +342,8 @@ impl Network {
         indexes.sort_unstable_by(|a, b| b.cmp(a));
         let stored = indexes.get(indexes.len() / 2).copied().unwrap_or(0);
         leader.role = Role::Leader { followers };
-        let is_progress = stored > leader.state.commit && leader.term_at(stored) == leader.state.term;
+        let is_progress =
+            stored > leader.state.commit && leader.term_at(stored) == leader.state.term;
         if is_progress {
             leader.commit_to(stored);
         }
@@ -270,7 +360,11 @@ impl Server {
 
     fn lose_leader(&mut self) {
         if let Some(leader) = self.leader() {
-            let message = format!("raft.node: {:x} lost leader {leader:x} at term {}", self.id(), self.state.term);
+            let message = format!(
+                "raft.node: {:x} lost leader {leader:x} at term {}",
+                self.id(),
+                self.state.term
+            );
             self.say("info", &message, json!({}));
         }
         self.role = Role::Follower { leader: None };
@@ -278,14 +372,20 @@ impl Server {
 
     fn enter_term(&mut self, term: u64, vote: u64) {
         self.lose_leader();
-        self.state = HardState { term, vote, ..self.state };
+        self.state = HardState {
+            term,
+            vote,
+            ..self.state
+        };
         self.wal.save(self.state, &[]);
     }
 
     fn commit_to(&mut self, index: u64) {
         let last = self.last().index;
         if index > last {
-            let message = format!("tocommit({index}) is out of range [lastIndex({last})]. Was the raft log corrupted, truncated, or lost?");
+            let message = format!(
+                "tocommit({index}) is out of range [lastIndex({last})]. Was the raft log corrupted, truncated, or lost?"
+            );
             self.exit = Some(Exit::panic(&message, json!({})));
         } else if index > self.state.commit {
             self.state.commit = index;
@@ -300,10 +400,20 @@ impl Server {
             self.enter_term(leader.state.term, 0);
         }
         if self.leader() != Some(leader.id()) {
-            let message = format!("raft.node: {:x} elected leader {:x} at term {}", self.id(), leader.id(), self.state.term);
+            let message = format!(
+                "raft.node: {:x} elected leader {:x} at term {}",
+                self.id(),
+                leader.id(),
+                self.state.term
+            );
             self.say("info", &message, json!({}));
         }
-        (self.role, self.heard_at) = (Role::Follower { leader: Some(leader.id()) }, clock::now());
+        (self.role, self.heard_at) = (
+            Role::Follower {
+                leader: Some(leader.id()),
+            },
+            clock::now(),
+        );
         self.commit_to(progress.matched.min(leader.state.commit));
         let last = leader.last().index;
         while progress.matched < last && self.exit.is_none() {
@@ -313,9 +423,14 @@ impl Server {
                 progress.matched = self.state.commit;
             } else if previous < self.state.commit {
                 progress.matched = self.state.commit;
-            } else if previous <= self.last().index && self.term_at(previous) == leader.term_at(previous) {
+            } else if previous <= self.last().index
+                && self.term_at(previous) == leader.term_at(previous)
+            {
                 let sent = leader.entries_after(previous);
-                let known = sent.iter().take_while(|it| self.term_at(it.index) == it.term).count();
+                let known = sent
+                    .iter()
+                    .take_while(|it| self.term_at(it.index) == it.term)
+                    .count();
                 // The state in the same write can only have a commit index that the leader knew before.
                 self.state.commit = self.state.commit.max(leader.state.commit);
                 self.append(&sent[known..]);
@@ -346,6 +461,10 @@ impl Server {
         (self.store, self.consistent_index) = (leader.store.clone(), leader.consistent_index);
         self.store.set_consistent_index(self.consistent_index);
         self.database.set_len(0).unwrap();
-        self.say("info", "applied snapshot", json!({"incoming-leader-snapshot-index": position.index}));
+        self.say(
+            "info",
+            "applied snapshot",
+            json!({"incoming-leader-snapshot-index": position.index}),
+        );
     }
 }

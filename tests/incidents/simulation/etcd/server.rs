@@ -54,12 +54,19 @@ pub struct Exit {
 
 impl Exit {
     pub(super) fn fatal(error: &str) -> Self {
-        let lines = vec![log_line("fatal", "discovery failed", json!({"error": error}))];
+        let lines = vec![log_line(
+            "fatal",
+            "discovery failed",
+            json!({"error": error}),
+        )];
         Self { status: 1, lines }
     }
 
     pub(super) fn panic(message: &str, fields: Value) -> Self {
-        let lines = vec![log_line("panic", message, fields), format!("panic: {message}")];
+        let lines = vec![
+            log_line("panic", message, fields),
+            format!("panic: {message}"),
+        ];
         Self { status: 2, lines }
     }
 }
@@ -147,7 +154,10 @@ impl Server {
     }
 
     pub(super) fn is_learner(&self) -> bool {
-        self.membership.members.get(&self.id()).is_some_and(|it| it.is_learner)
+        self.membership
+            .members
+            .get(&self.id())
+            .is_some_and(|it| it.is_learner)
     }
 
     pub(super) fn is_active(&self) -> bool {
@@ -155,13 +165,18 @@ impl Server {
     }
 
     pub(super) fn last(&self) -> Position {
-        let position = |entry: &Entry| Position { index: entry.index, term: entry.term };
+        let position = |entry: &Entry| Position {
+            index: entry.index,
+            term: entry.term,
+        };
         self.entries.last().map_or(self.offset, position)
     }
 
     /// The entries after `index`, which is not before `offset`.
     pub(super) fn entries_after(&self, index: u64) -> &[Entry] {
-        self.entries.get((index - self.offset.index) as usize..).unwrap_or_default()
+        self.entries
+            .get((index - self.offset.index) as usize..)
+            .unwrap_or_default()
     }
 
     /// 0 outside the log, as in raft.
@@ -169,14 +184,18 @@ impl Server {
         match index.checked_sub(self.offset.index) {
             None => 0,
             Some(0) => self.offset.term,
-            Some(_) => self.entries_after(index - 1).first().map_or(0, |it| it.term),
+            Some(_) => self
+                .entries_after(index - 1)
+                .first()
+                .map_or(0, |it| it.term),
         }
     }
 
     /// Adds entries in place of those from the same index on.
     pub(super) fn append(&mut self, entries: &[Entry]) {
         if let Some(first) = entries.first() {
-            self.entries.truncate((first.index - self.offset.index - 1) as usize);
+            self.entries
+                .truncate((first.index - self.offset.index - 1) as usize);
             self.entries.extend_from_slice(entries);
         }
         self.wal.save(self.state, entries);
@@ -219,8 +238,15 @@ impl Network {
 
     /// The process that receives what `from` sends to the member `id`.
     pub(super) fn peer(&self, from: &Server, id: u64) -> Option<Pid> {
-        let known = from.membership.members.get(&id).or(from.first_peers.members.get(&id))?;
-        let wanted = Identity { member: id, ..from.identity };
+        let known = from
+            .membership
+            .members
+            .get(&id)
+            .or(from.first_peers.members.get(&id))?;
+        let wanted = Identity {
+            member: id,
+            ..from.identity
+        };
         let processes = self.reachable(&from.settings).filter(|(_, server)| {
             server.identity == wanted && !server.membership.removed.contains(&from.id())
         });
@@ -232,14 +258,21 @@ impl Network {
     /// How many voters it reaches, including itself.
     pub(super) fn reached_voters(&self, server: &Server) -> usize {
         let voters = server.membership.voters().into_iter();
-        voters.filter(|id| *id == server.id() || self.peer(server, *id).is_some()).count()
+        voters
+            .filter(|id| *id == server.id() || self.peer(server, *id).is_some())
+            .count()
     }
 
     /// The size of the largest cluster whose members reach a quorum.
     pub fn largest_quorate_cluster(&self) -> usize {
         let quorate = self.servers.values().filter(|server| {
-            server.is_active() && server.is_ready && self.reached_voters(server) >= server.membership.quorum()
+            server.is_active()
+                && server.is_ready
+                && self.reached_voters(server) >= server.membership.quorum()
         });
-        quorate.map(|it| it.membership.voters().len()).max().unwrap_or(0)
+        quorate
+            .map(|it| it.membership.voters().len())
+            .max()
+            .unwrap_or(0)
     }
 }

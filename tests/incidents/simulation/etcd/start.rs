@@ -17,7 +17,11 @@ use crate::clock;
 impl Network {
     /// `log` gets the lines up to a failure.
     pub fn start(&self, settings: Settings, log: &mut Vec<String>) -> Result<Server, Exit> {
-        log.push(log_line("info", "Running: ", json!({"args": ["/usr/bin/etcd"]})));
+        log.push(log_line(
+            "info",
+            "Running: ",
+            json!({"args": ["/usr/bin/etcd"]}),
+        ));
         let fields = json!({"etcd-version": settings.release.version(), "name": settings.get("name"), "data-dir": settings.get("data-dir")});
         log.push(log_line("info", "starting an etcd server", fields));
         fs::create_dir_all(settings.path("member/snap")).unwrap();
@@ -33,21 +37,38 @@ impl Network {
             let mut wal = Wal::create(&wal_dir, identity);
             if settings.get("initial-cluster-state") != "existing" {
                 let entries = first_peers.bootstrap_entries();
-                wal.save(HardState { term: 1, vote: 0, commit: entries.len() as u64 }, &entries);
+                wal.save(
+                    HardState {
+                        term: 1,
+                        vote: 0,
+                        commit: entries.len() as u64,
+                    },
+                    &entries,
+                );
             }
             message = "starting local member";
         }
         let (wal, contents) = Wal::open(&wal_dir).map_err(Exit::fatal)?;
         let snapshot = newest_snapshot(&settings, &contents);
-        let offset = snapshot.as_ref().map(Snapshot::position).unwrap_or_default();
+        let offset = snapshot
+            .as_ref()
+            .map(Snapshot::position)
+            .unwrap_or_default();
         if offset.index > store.consistent_index() {
             let error = "failed to find database snapshot file (snap: snapshot file doesn't exist)";
-            return Err(Exit::panic("failed to recover v3 backend from snapshot", json!({"error": error})));
+            return Err(Exit::panic(
+                "failed to recover v3 backend from snapshot",
+                json!({"error": error}),
+            ));
         }
-        let membership = snapshot.map(|it| Membership::from_v2_store(&it.v2_store)).unwrap_or_default();
+        let membership = snapshot
+            .map(|it| Membership::from_v2_store(&it.v2_store))
+            .unwrap_or_default();
         if membership.version.is_some() && !had_database {
             let path = format!("{}/member/snap/db", settings.get("data-dir"));
-            return Err(Exit::fatal(&format!("database file ({path}) of the backend is missing")));
+            return Err(Exit::fatal(&format!(
+                "database file ({path}) of the backend is missing"
+            )));
         }
 
         let (identity, now) = (contents.identity, clock::now());
@@ -78,15 +99,22 @@ impl Network {
             snapshot_index: offset.index,
             lease_deadlines: BTreeMap::new(),
             // The member and the time of the start, as in etcd's request ids.
-            last_request: identity.member << 48 | (clock::timestamp(now).as_millisecond() as u64) << 24 >> 16,
+            last_request: identity.member << 48
+                | (clock::timestamp(now).as_millisecond() as u64) << 24 >> 16,
             answers: BTreeMap::new(),
         };
-        for entry in contents.entries.into_iter().filter(|it| it.index > offset.index) {
+        for entry in contents
+            .entries
+            .into_iter()
+            .filter(|it| it.index > offset.index)
+        {
             if entry.index > server.last().index + 1 {
                 let error = json!({"error": "wal: slice bounds out of range"});
                 return Err(Exit::panic("failed to read WAL, cannot be repaired", error));
             }
-            server.entries.truncate((entry.index - offset.index - 1) as usize);
+            server
+                .entries
+                .truncate((entry.index - offset.index - 1) as usize);
             server.entries.push(entry);
         }
         if server.settings.get("force-new-cluster") == "true" {
@@ -94,7 +122,10 @@ impl Network {
         }
         let (commit, last) = (server.state.commit, server.last().index);
         if commit > last {
-            let message = format!("{:x} state.commit {commit} is out of range [{}, {last}]", identity.member, offset.index);
+            let message = format!(
+                "{:x} state.commit {commit} is out of range [{}, {last}]",
+                identity.member, offset.index
+            );
             return Err(Exit::panic(&message, json!({})));
         }
         server.apply_committed();
@@ -103,35 +134,69 @@ impl Network {
 
     /// Finds the ids of a member that has no log.
     fn identify(&self, settings: &Settings) -> Result<(Identity, Membership), Exit> {
-        let token = settings.flags.get("initial-cluster-token").map_or("etcd-cluster", String::as_str);
-        let (name, initial) = (settings.get("name"), Membership::initial(settings.get("initial-cluster"), token));
+        let token = settings
+            .flags
+            .get("initial-cluster-token")
+            .map_or("etcd-cluster", String::as_str);
+        let (name, initial) = (
+            settings.get("name"),
+            Membership::initial(settings.get("initial-cluster"), token),
+        );
         let Some(own) = initial.named(name) else {
-            return Err(Exit::fatal(&format!("couldn't find local name {name:?} in the initial cluster configuration")));
+            return Err(Exit::fatal(&format!(
+                "couldn't find local name {name:?} in the initial cluster configuration"
+            )));
         };
-        let has_url = |list: &Membership, url: &str| list.members.values().any(|it| it.peer_urls == [url]);
+        let has_url =
+            |list: &Membership, url: &str| list.members.values().any(|it| it.peer_urls == [url]);
         let mut peers = self.reachable(settings).map(|(_, server)| server);
         let peer = peers.find(|it| has_url(&initial, it.settings.get("listen-peer-urls")));
         if settings.get("initial-cluster-state") != "existing" {
             let known = peer.and_then(|it| it.membership.members.get(&own.id));
             if known.is_some_and(|it| !it.client_urls.is_empty()) {
-                return Err(Exit::fatal(&format!("member {:x} has already been bootstrapped", own.id)));
+                return Err(Exit::fatal(&format!(
+                    "member {:x} has already been bootstrapped",
+                    own.id
+                )));
             }
-            let identity = Identity { member: own.id, cluster: initial.derived_cluster_id() };
+            let identity = Identity {
+                member: own.id,
+                cluster: initial.derived_cluster_id(),
+            };
             return Ok((identity, initial));
         }
         let Some(peer) = peer else {
-            return Err(Exit::fatal("cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs"));
+            return Err(Exit::fatal(
+                "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs",
+            ));
         };
         let (existing, cluster) = (&peer.membership, peer.identity.cluster);
-        let invalid = |why| Exit::fatal(&format!("error validating peerURLs {{ClusterID:{cluster:x} Members:[] RemovedMemberIDs:[]}}: {why}"));
+        let invalid = |why| {
+            Exit::fatal(&format!(
+                "error validating peerURLs {{ClusterID:{cluster:x} Members:[] RemovedMemberIDs:[]}}: {why}"
+            ))
+        };
         if existing.members.len() != initial.members.len() {
             return Err(invalid("member count is unequal"));
         }
-        if !initial.members.values().all(|it| has_url(existing, &it.peer_urls[0])) {
+        if !initial
+            .members
+            .values()
+            .all(|it| has_url(existing, &it.peer_urls[0]))
+        {
             return Err(invalid("PeerURLs: no match found for existing member"));
         }
-        let member = existing.members.values().find(|it| it.peer_urls == own.peer_urls);
-        Ok((Identity { member: member.unwrap().id, cluster }, existing.clone()))
+        let member = existing
+            .members
+            .values()
+            .find(|it| it.peer_urls == own.peer_urls);
+        Ok((
+            Identity {
+                member: member.unwrap().id,
+                cluster,
+            },
+            existing.clone(),
+        ))
     }
 }
 
@@ -147,7 +212,12 @@ fn open_database(settings: &Settings) -> Result<(Store, File), Exit> {
             lines: vec!["panic: freepages: failed to get all reachable pages (page 0: invalid type: unknown<00>)".to_owned()],
         },
     })?;
-    let file = File::options().write(true).create(true).truncate(false).open(path).unwrap();
+    let file = File::options()
+        .write(true)
+        .create(true)
+        .truncate(false)
+        .open(path)
+        .unwrap();
     if store.is_dirty {
         store.write(&file);
     }
@@ -156,8 +226,13 @@ fn open_database(settings: &Settings) -> Result<(Store, File), Exit> {
 
 /// The newest snapshot that has a file, and that the log records as committed.
 fn newest_snapshot(settings: &Settings, contents: &Contents) -> Option<Snapshot> {
-    let committed = contents.snapshots.iter().filter(|it| it.index <= contents.state.commit);
-    committed.rev().find_map(|it| Snapshot::load(&settings.path("member/snap"), *it))
+    let committed = contents
+        .snapshots
+        .iter()
+        .filter(|it| it.index <= contents.state.commit);
+    committed
+        .rev()
+        .find_map(|it| Snapshot::load(&settings.path("member/snap"), *it))
 }
 
 impl Server {
@@ -173,9 +248,17 @@ impl Server {
             self.say("info", "discarding uncommitted WAL entries", json!({}));
         }
         let mut ids = BTreeSet::from_iter(self.membership.members.keys().copied());
-        for entry in self.entries.iter().filter(|entry| entry.kind == CONF_CHANGE) {
+        for entry in self
+            .entries
+            .iter()
+            .filter(|entry| entry.kind == CONF_CHANGE)
+        {
             match ConfChange::decode(&entry.data[..]).unwrap() {
-                ConfChange { kind: REMOVE, member, .. } => ids.remove(&member),
+                ConfChange {
+                    kind: REMOVE,
+                    member,
+                    ..
+                } => ids.remove(&member),
                 ConfChange { member, .. } => ids.insert(member),
             };
         }
@@ -189,9 +272,16 @@ impl Server {
         }
         changes.extend(ids.into_iter().map(ConfChange::removing));
         let numbered = changes.iter().zip(self.last().index + 1..);
-        let entries = Vec::from_iter(numbered.map(|(change, index)| change.entry(self.state.term, index)));
+        let entries =
+            Vec::from_iter(numbered.map(|(change, index)| change.entry(self.state.term, index)));
         self.entries.extend_from_slice(&entries);
-        self.wal.save(HardState { commit: commit.min(self.last().index), ..self.state }, &entries);
+        self.wal.save(
+            HardState {
+                commit: commit.min(self.last().index),
+                ..self.state
+            },
+            &entries,
+        );
         self.state.commit = self.last().index;
         self.wal.save(self.state, &[]);
         self.say("info", "forcing restart member", json!({}));

@@ -12,7 +12,15 @@ use salvage::bolt::{BoltFile, BoltWriter, BucketRecords};
 
 const KEY_BUCKET: &[u8] = b"key";
 const BUCKETS: [&str; 9] = [
-    "alarm", "auth", "authRoles", "authUsers", "cluster", "lease", "members", "members_removed", "meta",
+    "alarm",
+    "auth",
+    "authRoles",
+    "authUsers",
+    "cluster",
+    "lease",
+    "members",
+    "members_removed",
+    "meta",
 ];
 pub const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 const FUTURE: &str = "etcdserver: mvcc: required revision is a future revision";
@@ -26,12 +34,22 @@ struct Revision {
 
 impl Revision {
     fn of(main: i64) -> Self {
-        Self { main, sub: 0, is_deletion: false }
+        Self {
+            main,
+            sub: 0,
+            is_deletion: false,
+        }
     }
 
     fn encode(self) -> Vec<u8> {
         let mark: &[u8] = if self.is_deletion { b"t" } else { b"" };
-        [&self.main.to_be_bytes()[..], b"_", &self.sub.to_be_bytes(), mark].concat()
+        [
+            &self.main.to_be_bytes()[..],
+            b"_",
+            &self.sub.to_be_bytes(),
+            mark,
+        ]
+        .concat()
     }
 
     fn decode(bytes: &[u8]) -> Self {
@@ -57,7 +75,9 @@ pub struct Store {
 impl Default for Store {
     fn default() -> Self {
         let mut store = Self {
-            buckets: BUCKETS.map(|name| (name.into(), BucketRecords::new())).into(),
+            buckets: BUCKETS
+                .map(|name| (name.into(), BucketRecords::new()))
+                .into(),
             records: BTreeMap::new(),
             revision: 1,
             file_bytes: 0,
@@ -201,7 +221,9 @@ impl Store {
 
     fn latest(&self, revision: i64) -> BTreeMap<&[u8], (Revision, &pb::PbKeyValue)> {
         let records = self.records.range(..Revision::of(revision + 1));
-        records.map(|(at, record)| (&record.key[..], (*at, record))).collect()
+        records
+            .map(|(at, record)| (&record.key[..], (*at, record)))
+            .collect()
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&pb::PbKeyValue> {
@@ -209,7 +231,12 @@ impl Store {
         (!at.is_deletion).then_some(record)
     }
 
-    pub fn range(&self, key: &[u8], end: &[u8], revision: i64) -> Result<Vec<pb::PbKeyValue>, &'static str> {
+    pub fn range(
+        &self,
+        key: &[u8],
+        end: &[u8],
+        revision: i64,
+    ) -> Result<Vec<pb::PbKeyValue>, &'static str> {
         let mut found = Vec::new();
         for (name, (at, record)) in self.latest(self.check_revision(revision)?) {
             let is_selected = match end {
@@ -240,7 +267,14 @@ impl Store {
     fn push(&mut self, record: pb::PbKeyValue, is_deletion: bool) {
         let main = self.revision + 1;
         let sub = self.records.range(Revision::of(main)..).count() as i64;
-        self.records.insert(Revision { main, sub, is_deletion }, record);
+        self.records.insert(
+            Revision {
+                main,
+                sub,
+                is_deletion,
+            },
+            record,
+        );
         self.is_dirty = true;
     }
 
@@ -259,13 +293,23 @@ impl Store {
 
     pub fn delete(&mut self, key: Vec<u8>) {
         if self.get(&key).is_some() {
-            self.push(pb::PbKeyValue { key, ..Default::default() }, true);
+            self.push(
+                pb::PbKeyValue {
+                    key,
+                    ..Default::default()
+                },
+                true,
+            );
         }
     }
 
     /// Returns whether the transaction has written anything.
     pub fn end_transaction(&mut self) -> bool {
-        let has_written = self.records.keys().last().is_some_and(|it| it.main > self.revision);
+        let has_written = self
+            .records
+            .keys()
+            .last()
+            .is_some_and(|it| it.main > self.revision);
         self.revision += i64::from(has_written);
         has_written
     }

@@ -77,14 +77,25 @@ impl ServiceLab {
     }
 
     /// Like [`Self::grown`], with this release. Each node first runs `script`, which ends with a semicolon.
-    pub fn grown_on(name: &str, members: usize, release: EtcdRelease, script: &str) -> Result<Self> {
-        let (styles, script) = (vec![Style::Etcdadm; members], format!("{SHORT_ELECTIONS}{script}"));
+    pub fn grown_on(
+        name: &str,
+        members: usize,
+        release: EtcdRelease,
+        script: &str,
+    ) -> Result<Self> {
+        let (styles, script) = (
+            vec![Style::Etcdadm; members],
+            format!("{SHORT_ELECTIONS}{script}"),
+        );
         Self::start(name, &styles, &script, Origin::Grown(release))
     }
 
     /// Like [`Self::grown_on`], but all members start together.
     pub fn founded(name: &str, members: usize, release: EtcdRelease, script: &str) -> Result<Self> {
-        let (styles, script) = (vec![Style::Etcdadm; members], format!("{SHORT_ELECTIONS}{script}"));
+        let (styles, script) = (
+            vec![Style::Etcdadm; members],
+            format!("{SHORT_ELECTIONS}{script}"),
+        );
         Self::start(name, &styles, &script, Origin::Founded(release))
     }
 

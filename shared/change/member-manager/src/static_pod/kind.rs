@@ -72,9 +72,9 @@ impl NodeKind for StaticPod {
 fn open_on_machine(request: &NodeRequest<'_>) -> Option<StaticPodNode> {
     let node = request.discovered_node()?;
     let (machine, installation) = (node.machine.ok()?, node.installation?);
-    let is_plain_container = request.process.is_some_and(|process| {
-        process.is_plain_container()
-    });
+    let is_plain_container = request
+        .process
+        .is_some_and(|process| process.is_plain_container());
     let advertised_urls = installation.config.get("initial-advertise-peer-urls")?;
     // A target that was already removed has no URLs to compare.
     let urls = &request.target.peer_urls;

@@ -12,7 +12,7 @@ use etcd_files::inventory::Fate;
 use member_manager::view::RuntimeState;
 use planner::RefusalId;
 use recovery::containment::Containment;
-use recovery::gate::{Files, Item, Kept, Ledger, Exemption, Reading, Verdict};
+use recovery::gate::{Exemption, Files, Item, Kept, Ledger, Reading, Verdict};
 
 use super::state::TargetState;
 use crate::member_files::comparison::{Basis, DataComparison, Subject};

@@ -6,7 +6,7 @@ use base::error::ShownError;
 use etcd_files::inventory::{Fate, FileSet, Inventory, Scope};
 use machine::Machine;
 use model::{ClusterId, MemberId};
-use recovery::gate::{Files, Item, Exemption, Reading};
+use recovery::gate::{Exemption, Files, Item, Reading};
 
 use super::workspace::with_io_timeout;
 

@@ -183,8 +183,10 @@ impl Replacement {
         self.node.stop().await?;
         // An interrupted rollback may have removed the entry already.
         if let Some(new_entry) = new_entry {
-            let clearance =
-                clear_removal(&self.state.target.name, Reading::Exempt(Exemption::NeverVoted))?;
+            let clearance = clear_removal(
+                &self.state.target.name,
+                Reading::Exempt(Exemption::NeverVoted),
+            )?;
             remove_member(self, new_entry.id, &clearance).await?;
         }
         Ok(Outcome::ClosedIncomplete)

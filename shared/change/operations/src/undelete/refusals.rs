@@ -94,7 +94,8 @@ impl Undeletion {
             let is_covered = self.reach.is_some_and(|it| Some(it) < self.request.since);
             remedy.push(match is_covered {
                 true => "Check the namespace, and try an earlier `--since`.".to_owned(),
-                false => "Check the name and the namespace. If they are right, it is too late.".to_owned(),
+                false => "Check the name and the namespace. If they are right, it is too late."
+                    .to_owned(),
             });
             remedy.extend(
                 self.reach

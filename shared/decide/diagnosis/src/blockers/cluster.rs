@@ -107,8 +107,7 @@ fn force_new_cluster(candidate: &Candidate<'_>) -> Option<Refusal> {
         .find(|m| m.has_force_new_cluster())?;
     let process = member.observed.process.as_ref()?;
     let (host, name) = (quote(&process.seen_on), quote(&process.name));
-    let is_container =
-        process.is_plain_container();
+    let is_container = process.is_plain_container();
     let command =
         format!("docker-inspect-run --host {host} --recreate {name} --unset-arg force-new-cluster");
     let sentence = format!("member {} runs with `--force-new-cluster`", member.label());

@@ -63,8 +63,7 @@ impl Candidate<'_> {
     /// the target runs in a Docker container that no kubelet manages.
     pub fn managed_by(&self) -> Option<Distribution> {
         let process = self.member().and_then(|it| it.observed.process.as_ref());
-        let is_plain_container = process
-            .is_some_and(|p| p.is_plain_container());
+        let is_plain_container = process.is_some_and(|p| p.is_plain_container());
         let distribution = self.view.observation.distribution()?;
         let manages_members = distribution.procedures().member_procedures().is_some();
         (manages_members && !is_plain_container).then_some(distribution)

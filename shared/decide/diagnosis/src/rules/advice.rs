@@ -309,7 +309,11 @@ impl<'a> ClusterView<'a> {
         // Sorting by label gives every member's finding the same commands.
         broken.sort_by_key(|m| {
             let hazard = self.start_safety(m).hazard();
-            (self.needs_new_data(m), hazard != Some(Hazard::Ahead), m.label())
+            (
+                self.needs_new_data(m),
+                hazard != Some(Hazard::Ahead),
+                m.label(),
+            )
         });
         let (target, rest) = broken.split_first()?;
         let mut candidate = self.candidate(target);

@@ -126,7 +126,16 @@ impl ClusterView<'_> {
             );
         }
         if peers != InitialPeers::SomeAreMembers && self.has_stored_a_listed_peer(member) {
-            return Some("its data lists members of this cluster, but it is not in the member list");
+            return Some(
+                "its data lists members of this cluster, but it is not in the member list",
+            );
+        }
+        // Without a log it cannot start as a member of any cluster, and the join checks the list in its database.
+        let stored = member.storage().and_then(|it| it.raft.as_ref());
+        if peers == InitialPeers::NoPeers
+            && stored.is_some_and(|it| it.log == model::LogContent::Absent)
+        {
+            return Some("etcd is installed there without a log, and it is not in the member list");
         }
         // It may have data, so its `--initial-cluster` must name current members. That of a founding member names
         // only itself, so its log has to show the cluster.

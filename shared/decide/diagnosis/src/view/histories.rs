@@ -79,7 +79,10 @@ impl<'a> ClusterView<'a> {
     pub(crate) fn has_stored_a_listed_peer(&self, member: &MemberView<'_>) -> bool {
         let stored = member.storage().and_then(|it| it.raft.as_ref());
         let mut peers = stored.iter().flat_map(|raft| &raft.members);
-        peers.any(|peer| self.listed().any(|(entry, _)| entry.peer_urls == peer.peer_urls))
+        peers.any(|peer| {
+            self.listed()
+                .any(|(entry, _)| entry.peer_urls == peer.peer_urls)
+        })
     }
 
     /// The histories that hold any data, the highest revision first.

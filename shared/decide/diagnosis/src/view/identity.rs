@@ -149,10 +149,7 @@ impl<'a> ClusterView<'a> {
     /// The member with whose id this one runs, while that member's own process runs too. The two take each other's
     /// connections, so neither one's health says anything.
     pub(crate) fn duplicated_peer(&self, member: &MemberView<'_>) -> Option<&MemberView<'a>> {
-        let (entry, owner) = (
-            member.listed()?,
-            self.member(member.storage()?.identity?.member)?,
-        );
+        let owner = self.member(member.storage()?.identity?.member)?;
         let (own, other) = (
             member.observed.process.as_ref()?,
             owner.observed.process.as_ref()?,
@@ -168,8 +165,10 @@ impl<'a> ClusterView<'a> {
                 && files.raft.as_ref().is_some_and(|it| it.is_database_read)
         });
         // After a swap of addresses, the names would not match.
-        (owner.id() != entry.id
-            && member.target().name == entry.name
+        let is_other = |entry: &model::ListedMember| {
+            owner.id() != entry.id && member.target().name == entry.name
+        };
+        (member.listed().is_none_or(is_other)
             && own.seen_on != other.seen_on
             && are_active
             && has_its_files)

@@ -5,7 +5,7 @@
 use etcd_files::inventory::{Fate, Fingerprint};
 use serde::{Deserialize, Serialize};
 
-use super::{Files, Item, Exemption, Reading};
+use super::{Exemption, Files, Item, Reading};
 use crate::containment::Containment;
 
 /// The data that remains.
@@ -152,7 +152,9 @@ impl Ledger {
     /// The worst result among the files of `member` that are set aside, for the journal.
     pub fn containment_of(&self, member: &str) -> Option<Containment> {
         let is_set_aside = |item: &Item| match (&item.files, &item.reading) {
-            (_, Reading::Unreached | Reading::Exempt(Exemption::NoData | Exemption::GivenUp)) => false,
+            (_, Reading::Unreached | Reading::Exempt(Exemption::NoData | Exemption::GivenUp)) => {
+                false
+            }
             (Files::Other { fate, .. }, _) => *fate == Fate::SetAside,
             _ => true,
         };

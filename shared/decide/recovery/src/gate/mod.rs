@@ -11,5 +11,5 @@ mod source;
 #[cfg(test)]
 mod tests;
 
-pub use item::{Files, Item, Exemption, Reading};
+pub use item::{Exemption, Files, Item, Reading};
 pub use ledger::{Clearance, Consent, Entry, Kept, Ledger, Receipt, Verdict};

@@ -13,10 +13,7 @@ use etcd_files::inventory::Inventory;
 use machine::Machine;
 use member_manager::view::{NodeView, RuntimeState};
 use member_manager::{DataPaths, MemberManager, NodeRequest, OpenOutcome};
-use model::{
-    ListedMember, MemberId, MemberObservation, Observation, ProcessObservation,
-    Version,
-};
+use model::{ListedMember, MemberId, MemberObservation, Observation, ProcessObservation, Version};
 use planner::{Refusal, RefusalId};
 
 use crate::member_files::files::MemberFiles;
@@ -173,9 +170,9 @@ impl Member {
             });
             return Ok(());
         }
-        let container = request.process.filter(|process| {
-            process.is_plain_container()
-        });
+        let container = request
+            .process
+            .filter(|process| process.is_plain_container());
         // The node counts as unreachable without a machine or a Docker engine. The only other way to reach it
         // is the Kubernetes API, which does not work while its own etcd has no quorum.
         let address = match (&machine, container) {

@@ -15,7 +15,7 @@ use futures_util::future::join_all;
 use indicatif::ProgressBar;
 use model::ClusterId;
 use recovery::containment::{Circumstances, Containment, judge_conflicts, judge_skipped_entries};
-use recovery::gate::{Files, Item, Exemption, Reading, Verdict};
+use recovery::gate::{Exemption, Files, Item, Reading, Verdict};
 use recovery::{BaseData, Evidence, Lineage, Source};
 use salvage::STAGED_DATABASE;
 

@@ -10,7 +10,7 @@ use engine::journal::Event;
 use engine::{Failure, refuse};
 use etcd_files::inventory::Inventory;
 use planner::{Choice, Refusal, RefusalId};
-use recovery::gate::{Clearance, Consent, Files, Item, Kept, Ledger, Exemption, Reading, Verdict};
+use recovery::gate::{Clearance, Consent, Exemption, Files, Item, Kept, Ledger, Reading, Verdict};
 
 use super::comparison::{Gate, Reference};
 use crate::member_files::files::{CopyDirectory, read_history};

@@ -149,10 +149,11 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         };
         if header.cluster_id != cluster {
             findings.push(other_cluster_finding(view, member, cluster, header));
+        } else if is_split_off(view.observation, member.observed) {
+            // A founder that is restored alone gets its first ids, even if it has been replaced since.
+            findings.push(split_finding(view, member));
         } else if header.member_id != listed.id {
             findings.push(wrong_member(member, listed, header));
-        } else if is_split_off(view.observation, member.observed) {
-            findings.push(split_finding(view, member));
         }
     }
     findings.extend(possible_split(view));

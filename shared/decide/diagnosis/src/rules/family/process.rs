@@ -196,8 +196,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         findings.extend(moved_manifests(view, member));
         if !view.is_presumed_member(member) {
             findings.extend(out_of_memory(view, member, process).map(of_non_member));
-            let ambiguous = ambiguous_process(view, member, process);
-            findings.extend(ambiguous.or_else(|| unlisted_process(view, member, process)));
+            let known =
+                second_copy(view, member).or_else(|| ambiguous_process(view, member, process));
+            findings.extend(known.or_else(|| unlisted_process(view, member, process)));
             continue;
         }
         let copied = data_of_other_member(view, member);
@@ -268,15 +269,29 @@ fn displaced_data(
     Some(finding)
 }
 
+fn second_copy(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
+    let (owner, stop) = (view.duplicated_peer(member)?, view.stop_command(member)?);
+    let name = owner.target().name;
+    let remedy = format!(
+        "Stop it, because it runs on a copy of the directory of {name}. Replace it once {name} is healthy."
+    );
+    let finding = COPIED
+        .finding(member.subject(), format!("it runs as a second {name}"))
+        .with_evidence("node", format!("its data has the id {}", owner.id()))
+        .needing(Need::Settings)
+        .with_remedy(remedy)
+        .with_effects(view.effects(planner::Effect::Stop, [member]))
+        .with_command(stop);
+    // Whether a removed member joins again is a question for the next check.
+    Some(match member.listed() {
+        Some(_) => finding.with_command(view.replace_command(member, &[])),
+        None => finding,
+    })
+}
+
 fn data_of_other_member(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
-    if let Some((owner, stop)) = view.duplicated_peer(member).zip(view.stop_command(member)) {
-        let name = owner.target().name;
-        let finding = COPIED.finding(member.subject(), format!("it runs as a second {name}"))
-   .with_evidence("node", format!("its data has the id {}", owner.id()))
-   .needing(Need::Settings)
-   .with_remedy(format!("Stop it, because it runs on a copy of the directory of {name}. Replace it once {name} is healthy."))
-   .with_effects(view.effects(planner::Effect::Stop, [member]));
-        return Some(finding.with_commands([stop, view.replace_command(member, &[])]));
+    if let Some(finding) = second_copy(view, member) {
+        return Some(finding);
     }
     if let Some(owner) = view.copied_peer(member) {
         let finding = COPIED
@@ -571,6 +586,7 @@ fn unlisted_process(
             .finding(member.subject(), cause)
             .with_severity(Severity::Critical)
             .with_remedy(remedy)
+            .with_commands(view.stop_command(member))
     } else if view.quorum.voters == 1 {
         let cause =
             "it belongs to another cluster, or was removed, for example by --force-new-cluster";

@@ -2,7 +2,7 @@
 
 //! Reports missing precautions: etcd's corruption check, and a container's restart policy.
 
-use model::{ProcessState};
+use model::ProcessState;
 use planner::Need;
 
 use super::process;
