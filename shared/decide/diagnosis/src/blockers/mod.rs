@@ -74,7 +74,7 @@ impl<'a> Candidate<'a> {
                 .map(|entry| entry.id),
             is_new_member: false,
             is_resumed: false,
-            has_unlisted_data: entry.is_none(),
+            has_unlisted_data: entry.is_none() && !member.is_some_and(MemberView::has_no_data),
             has_damaged_files: member.is_some_and(MemberView::has_damaged_files),
             also_remove: Vec::new(),
             no_learner: false,

@@ -257,6 +257,11 @@ fn single_member(candidate: &Candidate<'_>) -> Option<Refusal> {
 /// Refuses if too few healthy voters would remain. The target is stopped while it is still listed, so the
 /// survivors must be a quorum of all voters. This also covers etcd's own, weaker check of a removal.
 fn quorum_would_be_lost(candidate: &Candidate<'_>) -> Option<Refusal> {
+    // A resumed run stops nothing once its new member votes.
+    let is_working = |it: &MemberView<'_>| it.is_voter() && it.health.is_healthy();
+    if candidate.is_new_member && candidate.member().is_some_and(is_working) {
+        return None;
+    }
     let other_voters = candidate.other_voters().count();
     let needed = if candidate.will_add_member() {
         candidate.view.quorum.quorum

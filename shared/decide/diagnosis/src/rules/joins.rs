@@ -107,7 +107,7 @@ impl ClusterView<'_> {
     /// Returns the reason to add an unlisted etcd to this cluster, worded as a finding's cause, or `None` if
     /// that should not be advised. A join sets the etcd's data aside, so the etcd must either have no data or
     /// have been a member of this cluster.
-    pub(super) fn reason_to_join(&self, member: &MemberView<'_>) -> Option<&'static str> {
+    pub(crate) fn reason_to_join(&self, member: &MemberView<'_>) -> Option<&'static str> {
         let config = &member.observed.process.as_ref()?.config;
         let cluster = self.observation.cluster_id?;
         // Leave alone an etcd that may be running. Adding a member needs a quorum.
@@ -130,12 +130,12 @@ impl ClusterView<'_> {
                 "its data lists members of this cluster, but it is not in the member list",
             );
         }
-        // Without a log it cannot start as a member of any cluster, and the join checks the list in its database.
+        // A founder's settings name no peers, and a recovery that leaves it out removes it from those of the others.
+        // The join checks the member list in its files.
         let stored = member.storage().and_then(|it| it.raft.as_ref());
-        if peers == InitialPeers::NoPeers
-            && stored.is_some_and(|it| it.log == model::LogContent::Absent)
-        {
-            return Some("etcd is installed there without a log, and it is not in the member list");
+        let has_no_log = stored.is_some_and(|it| it.log == model::LogContent::Absent);
+        if peers == InitialPeers::NoPeers && (has_no_log || self.is_recovered()) {
+            return Some("it may have founded this cluster, but it is not in the member list");
         }
         // It may have data, so its `--initial-cluster` must name current members. That of a founding member names
         // only itself, so its log has to show the cluster.

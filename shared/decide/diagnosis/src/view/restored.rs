@@ -61,10 +61,15 @@ impl<'a> ClusterView<'a> {
         entries
     }
 
-    /// The nodes that are configured for this cluster but not listed in it.
-    pub fn unlisted_related_members(&self) -> Vec<ListedMember> {
+    /// The nodes that are configured for this cluster but not listed in it, and `source` if it could join.
+    pub fn unlisted_related_members(&self, source: Option<&str>) -> Vec<ListedMember> {
+        let is_source = |m: &MemberView<'_>| {
+            Some(m.target().name.as_str()) == source && self.reason_to_join(m).is_some()
+        };
         let unlisted = self.members.iter().filter(|m| {
-            m.listed().is_none() && self.is_related(m) && !self.serves_unrelated_cluster(m)
+            m.listed().is_none()
+                && (self.is_related(m) || is_source(m))
+                && !self.serves_unrelated_cluster(m)
         });
         unlisted
             .map(MemberView::target)

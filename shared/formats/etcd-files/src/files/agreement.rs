@@ -4,7 +4,7 @@
 
 use crate::fault::{FileFault, FileFaultKind};
 use crate::raft_snapshot::RaftSnapshot;
-use crate::report::DbReport;
+use crate::report::{DbReport, Verdict};
 use crate::wal::WalReport;
 
 pub(crate) struct CheckedFiles<'a> {
@@ -39,9 +39,15 @@ pub(crate) fn find_disagreements(files: &CheckedFiles<'_>) -> Vec<FileFault> {
         }
         return faults;
     };
-    let state = database.state.as_ref();
-    let Some(consistent_index) = state.and_then(|state| state.identity.consistent_index) else {
-        return faults;
+    let consistent_index = match database
+        .state
+        .as_ref()
+        .map(|it| it.identity.consistent_index)
+    {
+        Some(Some(index)) => index,
+        // etcd creates a database without an index in place of a missing one, even if it then fails to start.
+        Some(None) if database.verdict != Verdict::Damaged => 0,
+        _ => return faults,
     };
     // etcd replaces a database that is behind the snapshot with that snapshot's `.snap.db`.
     if let Some(snapshot) = files.start_index

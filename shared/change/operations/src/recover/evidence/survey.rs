@@ -88,7 +88,8 @@ impl Recovery {
             has_quorum(&self.observation) || cluster.has_diverged() || cluster.quorum.voters == 1;
         if may_have_dropped_members {
             // Also read the data of the nodes that are configured for this cluster, but are not listed.
-            unread.extend(cluster.unlisted_related_members());
+            let source = self.record.choices.source_parts().map(|it| it.0);
+            unread.extend(cluster.unlisted_related_members(source));
         }
         unread.extend(self.members_being_replaced());
         for known in &self.members {

@@ -224,7 +224,9 @@ fn split_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
 fn possible_split(view: &ClusterView<'_>) -> Option<Finding> {
     let founder = view.sole_bootstrap_member()?.label();
     let mut others = Vec::from_iter(&view.members);
-    others.retain(|member| view.is_former_member(member) && !member.has_logged_removal());
+    others.retain(|member| {
+        view.is_former_member(member) && !member.has_logged_removal() && !member.has_no_data()
+    });
     if others.is_empty() {
         return None;
     }
