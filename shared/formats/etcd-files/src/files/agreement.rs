@@ -2,9 +2,9 @@
 
 //! Checks that a member's database, WAL and raft snapshots are consistent with each other.
 
-use crate::fault::{FileFault, FileFaultKind};
+use crate::fault::{FileFault, FileFaultKind, Verdict};
 use crate::raft_snapshot::RaftSnapshot;
-use crate::report::{DbReport, Verdict};
+use crate::report::DbReport;
 use crate::wal::WalReport;
 
 pub(crate) struct CheckedFiles<'a> {
