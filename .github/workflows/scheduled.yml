@@ -31,6 +31,7 @@ jobs:
           - soak recover-kills
           - soak recover-rounds
           - soak incidents
+          - soak incident-search
           - soak recover-histories
           - soak faults-3.5
           - soak statefulsets

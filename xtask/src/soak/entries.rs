@@ -150,9 +150,15 @@ pub const ENTRIES: &[Entry] = &[
     },
     Entry {
         name: "incidents",
-        what: "100 seeded incidents under a writer, repaired by following the advice",
-        cargo: Lab("etcd_incidents -- seeded --nocapture"),
-        env: &[("ETCD_INCIDENT_SEEDS", "0-99")],
+        what: "every incident script on real etcd, compared with its simulation",
+        cargo: Lab("etcd_incidents -- every_script --nocapture"),
+        env: &[],
+    },
+    Entry {
+        name: "incident-search",
+        what: "10,000 generated incidents on a simulated cluster, repaired by following the advice",
+        cargo: Other("run --profile=search --package=incidents -- search 1 10000"),
+        env: &[],
     },
     Entry {
         name: "recover-histories",
