@@ -41,7 +41,7 @@ impl Real {
         let script = cluster.snapshot_count.map(setting).unwrap_or_default();
         let start = match cluster.origin {
             Origin::Founded => ServiceLab::founded,
-            Origin::Grown => ServiceLab::grown_on,
+            Origin::Grown => ServiceLab::grown,
         };
         let lab = start(name, cluster.size, release.clone(), &script).unwrap();
         let access = Vec::from_iter(cluster.nodes().map(|node| format!("--ssh {node}")));

@@ -317,6 +317,14 @@ impl Repair {
                     self.replace_first_step(&mut assessment.plan, kind, remedy);
                     return Ok(Next::Continue(Box::new(assessment)));
                 }
+                // Only the replay shows this loss, so a new plan would lack the choices that the recovery has printed.
+                if self
+                    .refusals
+                    .iter()
+                    .any(|it| it.id == RefusalId::NewerDataExists)
+                {
+                    return self.fail(assessment, exit::REFUSED).await.map(Next::Exit);
+                }
                 // Another member has failed, so the operation may help once that one is back.
                 if self.refusals.iter().any(|it| it.id.awaits_other_steps())
                     && let Some(next) = self.assess_after_second_failure(&operation).await

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 
 //! Runs one operation of a plan for `repair`, with the same checks as its own command.
 
@@ -42,11 +43,7 @@ impl Work {
 }
 
 /// The refusals during an operation that a repair turns into its question about which data to keep.
-pub const DATA_QUESTIONS: [RefusalId; 3] = [
-    RefusalId::MoreDataThanHere,
-    RefusalId::LogDiffers,
-    RefusalId::NewerDataExists,
-];
+pub const DATA_QUESTIONS: [RefusalId; 2] = [RefusalId::MoreDataThanHere, RefusalId::LogDiffers];
 
 pub enum Performed {
     Done(Box<Report>),

@@ -71,18 +71,8 @@ impl ServiceLab {
     }
 
     /// Like [`Self::with_short_elections`], but all except the first member join as learners, as under kubeadm.
-    /// They run etcd 3.5.16, which stores neither their names nor their promotion.
-    pub fn grown(name: &str, members: usize) -> Result<Self> {
-        Self::grown_on(name, members, EtcdRelease::Trixie, "")
-    }
-
-    /// Like [`Self::grown`], with this release. Each node first runs `script`, which ends with a semicolon.
-    pub fn grown_on(
-        name: &str,
-        members: usize,
-        release: EtcdRelease,
-        script: &str,
-    ) -> Result<Self> {
+    /// Each node first runs `script`, which ends with a semicolon.
+    pub fn grown(name: &str, members: usize, release: EtcdRelease, script: &str) -> Result<Self> {
         let (styles, script) = (
             vec![Style::Etcdadm; members],
             format!("{SHORT_ELECTIONS}{script}"),
@@ -90,7 +80,7 @@ impl ServiceLab {
         Self::start(name, &styles, &script, Origin::Grown(release))
     }
 
-    /// Like [`Self::grown_on`], but all members start together.
+    /// Like [`Self::grown`], but all members start together.
     pub fn founded(name: &str, members: usize, release: EtcdRelease, script: &str) -> Result<Self> {
         let (styles, script) = (
             vec![Style::Etcdadm; members],
