@@ -18,8 +18,7 @@ fn forget(site: &Site) {
     site.lab.etcdctl_at(0).call([
         "compact",
         "--physical",
-        &site
-            .lab
+        site.lab
             .etcdctl_at(0)
             .call(["put", "/mark", "", "-wfields"])
             .lines()

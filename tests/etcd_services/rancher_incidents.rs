@@ -86,7 +86,7 @@ fn the_wiped_first_server_rejoins(operator: &Operator, seconds_down: u32) {
             let report = operator.health();
             let is_named = ids(&report).contains(&"split-cluster")
                 || report["findings"][0].to_string().contains("was wiped");
-            lab::require(is_named, &format!("{:#}", report["findings"]))
+            lab::require(is_named, format!("{:#}", report["findings"]))
         },
     );
     let output = Output::of(&mut operator.command(REPLACE, "repair --ssh n2 --yes"));

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! The node's side of a login: the frames of the node helper's `agent`, and the connections that it opens.
 
 use std::collections::BTreeMap;
@@ -10,11 +11,11 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::task::JoinHandle;
 
-use crate::helper::{self, INSPECTOR_PID};
-use crate::node::address;
-use crate::programs::Output;
-use crate::world::world;
-use crate::{port, workstation};
+use crate::simulation::helper::{self, INSPECTOR_PID};
+use crate::simulation::node::address;
+use crate::simulation::programs::Output;
+use crate::simulation::world::world;
+use crate::simulation::{port, workstation};
 
 /// How long a host takes to give up on a neighbour that does not answer.
 pub const NO_ROUTE_TIME: Duration = Duration::from_secs(3);

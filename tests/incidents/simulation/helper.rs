@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! The commands of the node helper. The real helper and the real inspector run those that work on files. Plain reads,
 //! which are too many to start a process for each, and the commands about processes are answered here.
 
@@ -14,11 +15,11 @@ use incidents::script::Node;
 use machine::requests::{Request, TrialEnd};
 use serde_json::{Value, json};
 
-use crate::clock;
-use crate::programs::{self, Output, below_root, run_real};
-use crate::results::Input;
-use crate::streams::memory_file;
-use crate::world::{World, world};
+use crate::simulation::clock;
+use crate::simulation::programs::{self, Output, below_root, run_real};
+use crate::simulation::results::Input;
+use crate::simulation::streams::memory_file;
+use crate::simulation::world::{World, world};
 
 /// The id of the inspector that stays in memory.
 pub const INSPECTOR_PID: u32 = 4_999_999;

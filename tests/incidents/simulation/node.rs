@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! A node: a directory that stands for its root, and the state of systemd's unit for etcd.
 
 use std::collections::BTreeMap;
@@ -10,9 +11,9 @@ use std::time::Duration;
 use incidents::script::{Cluster, Node, Release};
 use incidents::site::{DATA_DIR, SETTINGS_FILE};
 
-use crate::clock;
-use crate::etcd::{Pid, Settings};
-use crate::results::Results;
+use crate::simulation::clock;
+use crate::simulation::etcd::{Pid, Settings};
+use crate::simulation::results::Results;
 
 pub const UNIT_FILE: &str = "/etc/systemd/system/etcd.service";
 pub const ETCD: &str = "/usr/bin/etcd";

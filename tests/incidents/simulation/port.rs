@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! Serves a connection to a simulated etcd, with HTTP/2 for gRPC or HTTP/1 for the pages.
 
 use std::time::Duration;
@@ -8,9 +9,9 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, DuplexStrea
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::etcd::{Call, Pid, Progress};
-use crate::workstation::{self, keeping_quorum};
-use crate::world::{TICK, world};
+use crate::simulation::etcd::{Call, Pid, Progress};
+use crate::simulation::workstation::{self, keeping_quorum};
+use crate::simulation::world::{TICK, world};
 
 /// Without it, a loop that ends at a deadline would never see time pass.
 const LATENCY: Duration = Duration::from_millis(1);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! The programs that the plugins run on a node. Shell scripts really run, on the node's directory. Anything else
 //! that is not listed here ends the simulation, so that no answer is made up.
 
@@ -10,12 +11,12 @@ use std::process::Command;
 
 use incidents::script::{Control, Node, Release};
 
-use crate::clock;
-use crate::etcd::{Pid, restore_snapshot};
-use crate::node::{ETCD, ETCDCTL, UNIT_FILE, address};
-use crate::results::Input;
-use crate::workstation::keeping_quorum;
-use crate::world::{TICK, World, world};
+use crate::simulation::clock;
+use crate::simulation::etcd::{Pid, restore_snapshot};
+use crate::simulation::node::{ETCD, ETCDCTL, UNIT_FILE, address};
+use crate::simulation::results::Input;
+use crate::simulation::workstation::keeping_quorum;
+use crate::simulation::world::{TICK, World, world};
 
 const NOT_INSTALLED: usize = 127;
 /// The shell runs these functions instead of the programs, and the simulation then carries out the calls.
@@ -68,7 +69,7 @@ pub fn below_root(text: &str, root: &Path) -> String {
 
 /// Runs a real program on the files below `root`.
 pub fn run_real(command: &mut Command, arguments: &[&str], input: &[u8], root: &Path) -> Output {
-    let mut stdin: File = crate::streams::memory_file();
+    let mut stdin: File = crate::simulation::streams::memory_file();
     stdin.write_all(input).unwrap();
     stdin.rewind().unwrap();
     command.args(arguments.iter().map(|it| below_root(it, root)));

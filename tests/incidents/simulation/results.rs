@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! Remembers the results of programs that only read, because starting them takes most of a simulation's time.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use crate::programs::Output;
+use crate::simulation::programs::Output;
 
 /// Counts the writes of all etcd processes.
 static WRITES: AtomicU64 = AtomicU64::new(0);

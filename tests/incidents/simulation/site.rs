@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! The simulated runner: what a script needs, done in the [`World`].
 
 use std::collections::BTreeMap;
@@ -14,11 +15,11 @@ use incidents::site::{
 };
 use prost::Message;
 
-use crate::clock;
-use crate::etcd::{Call, Progress, restore_snapshot};
-use crate::node::{initial_cluster, peer_url};
-use crate::workstation::{self, Running};
-use crate::world::{TICK, World, Writer, world};
+use crate::simulation::clock;
+use crate::simulation::etcd::{Call, Progress, restore_snapshot};
+use crate::simulation::node::{initial_cluster, peer_url};
+use crate::simulation::workstation::{self, Running};
+use crate::simulation::world::{TICK, World, Writer, world};
 
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Longer than an election, and than etcd waits before it allows a change of the members.
@@ -287,7 +288,7 @@ impl Site for Simulated {
     fn save_snapshot(&mut self, node: Node, path: &Path) -> Result<(), String> {
         let response: pb::PbSnapshotResponse = self.call(Server::Service(node), "Snapshot", &())?;
         fs::write(path, response.blob).unwrap();
-        crate::node::use_simulated_times(path);
+        crate::simulation::node::use_simulated_times(path);
         Ok(())
     }
 

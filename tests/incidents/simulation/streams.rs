@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! Captures what a command prints, and ends what a killed command leaves open.
 
 #![allow(unsafe_code)]

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! Runs a plugin on a thread of this process, and connects it to the simulated nodes.
 
 use std::ffi::OsString;
@@ -14,11 +15,13 @@ use incidents::script::Node;
 use incidents::site::{Output, count_in_journals, runs};
 use tokio::io::DuplexStream;
 
-use crate::node::{address, use_simulated_times};
-use crate::world::{TICK, World, world};
-use crate::{agent, clock, streams};
+use crate::simulation::node::{address, use_simulated_times};
+use crate::simulation::world::{TICK, World, world};
+use crate::simulation::{agent, clock, streams};
 
-const PLUGINS: [(&str, fn(Vec<OsString>) -> u8); 2] = [
+type Main = fn(Vec<OsString>) -> u8;
+
+const PLUGINS: [(&str, Main); 2] = [
     ("etcd-health", kubectl_etcd_health::run),
     ("etcd-replace", kubectl_etcd_replace::run),
 ];

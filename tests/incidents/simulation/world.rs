@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! All nodes and their processes. They act only when somebody looks, and then catch up with the clock.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,9 +14,9 @@ use incidents::script::{Cluster, Control, Node};
 use incidents::site::DATA_DIR;
 use prost::Message as _;
 
-use crate::clock;
-use crate::etcd::{Call, Exit, Network, Pid, Progress, Settings};
-use crate::node::{Machine, UnitState, use_simulated_times};
+use crate::simulation::clock;
+use crate::simulation::etcd::{Call, Exit, Network, Pid, Progress, Settings};
+use crate::simulation::node::{Machine, UnitState, use_simulated_times};
 
 pub const TICK: Duration = Duration::from_millis(250);
 const RESTART_DELAY: Duration = Duration::from_secs(5);

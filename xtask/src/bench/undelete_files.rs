@@ -94,7 +94,8 @@ fn measure(programs: &Programs, printer: Printer) -> Outcome<bool> {
         Ok((began.elapsed().as_secs_f64(), megabytes))
     };
     let (idle_p99, ()) = under_writes(&runtime, &client, || {
-        Ok(std::thread::sleep(Duration::from_secs(8)))
+        std::thread::sleep(Duration::from_secs(8));
+        Ok(())
     })?;
     let (history, _) = undelete("")?;
     let (p99, (whole, megabytes)) = under_writes(&runtime, &client, || undelete("--since 24h"))?;

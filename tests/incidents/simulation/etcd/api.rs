@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! The client API: gRPC calls, and the HTTP pages.
 
 use std::fmt::Write as _;
@@ -13,7 +14,7 @@ use super::apply::{Lease, NO_SPACE, NOT_FOUND, NOT_LEARNER, Request};
 use super::membership::{ConfChange, Member, hashed_id};
 use super::raft::REQUEST_TIMEOUT;
 use super::server::{Answer, Network, Pid, Role, Server};
-use crate::clock;
+use crate::simulation::clock;
 
 /// How long a peer must have been connected before it counts for a change of the members.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(5);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! Applies committed entries to the database and to the member list.
 
 use etcd_client::proto as pb;

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! Elections and replication. Messages arrive at once or never. Like raft, it compares only terms and indexes, so
 //! it cannot tell two histories with the same numbers apart.
 
@@ -14,7 +15,7 @@ use super::apply::{Lease, Request, RequestHeader, V2Request, removal};
 use super::membership::Membership;
 use super::server::{Exit, Follower, Network, Pid, Role, Server};
 use super::wal::{Entry, HardState};
-use crate::clock;
+use crate::simulation::clock;
 
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(7);
@@ -395,7 +396,7 @@ impl Server {
     }
 
     /// Receives a heartbeat, and then the entries that the leader thinks it lacks.
-    fn follow(&mut self, leader: &Server, progress: &mut Follower) {
+    fn follow(&mut self, leader: &Self, progress: &mut Follower) {
         if self.state.term < leader.state.term {
             self.enter_term(leader.state.term, 0);
         }
@@ -446,7 +447,7 @@ impl Server {
         }
     }
 
-    fn install_snapshot(&mut self, leader: &Server) {
+    fn install_snapshot(&mut self, leader: &Self) {
         let snapshot = leader.snapshot();
         let position = snapshot.position();
         if position.index <= self.state.commit || self.term_at(position.index) == position.term {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! `etcdctl snapshot restore`.
 
 use std::fs::{self, File};

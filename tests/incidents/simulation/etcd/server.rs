@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! The state of one etcd process, and of all processes together.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +13,7 @@ use serde_json::{Value, json};
 use super::membership::Membership;
 use super::store::Store;
 use super::wal::{Entry, HardState, Identity, Position, Wal};
-use crate::clock;
+use crate::simulation::clock;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Pid(pub u32);

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! What etcd does with its files and its peers when it starts (`etcdserver.NewServer`).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,7 +13,7 @@ use super::membership::{ConfChange, Member, Membership, REMOVE};
 use super::server::{Exit, Network, Role, Server, Settings, log_line};
 use super::store::{Store, Unreadable};
 use super::wal::{CONF_CHANGE, Contents, HardState, Identity, Snapshot, Wal};
-use crate::clock;
+use crate::simulation::clock;
 
 impl Network {
     /// `log` gets the lines up to a failure.

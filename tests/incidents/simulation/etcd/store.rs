@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! The database: etcd's buckets and its history of keys, in a bbolt file.
 
 use std::collections::BTreeMap;
@@ -95,8 +96,10 @@ pub enum Unreadable {
 
 impl Store {
     pub fn read(path: &Path) -> Result<Self, Unreadable> {
-        let mut store = Self::default();
-        store.file_bytes = path.metadata().map_or(0, |it| it.len()) / 4096 * 4096;
+        let mut store = Self {
+            file_bytes: path.metadata().map_or(0, |it| it.len()) / 4096 * 4096,
+            ..Self::default()
+        };
         if store.file_bytes == 0 {
             return Ok(store);
         }
@@ -138,7 +141,7 @@ impl Store {
 
     /// The database without free pages.
     pub fn to_bytes(&self) -> Vec<u8> {
-        let (mut file, mut bytes) = (crate::streams::memory_file(), Vec::new());
+        let (mut file, mut bytes) = (crate::simulation::streams::memory_file(), Vec::new());
         self.clone().write(&file);
         file.rewind().unwrap();
         file.read_to_end(&mut bytes).unwrap();

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
 //! Reads and writes the write-ahead log and the raft snapshots. A log has one segment, and is never rotated.
 
 use std::fs::{self, File};
@@ -7,7 +8,7 @@ use std::path::Path;
 
 use prost::Message;
 
-use crate::clock;
+use crate::simulation::clock;
 
 const SEGMENT: &str = "0000000000000000-0000000000000000.wal";
 const METADATA: i64 = 1;
@@ -127,7 +128,7 @@ impl Snapshot {
 }
 
 pub fn touch(file: &File) {
-    crate::results::note_write();
+    crate::simulation::results::note_write();
     file.set_modified(clock::system_time(clock::now())).unwrap();
 }
 

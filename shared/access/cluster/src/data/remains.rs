@@ -24,7 +24,7 @@ impl MemberRemains {
         let view = ClusterView::new(observation);
         let reads = view.members.iter().map(async |member| {
             let label = member.label();
-            let files = member_files(settings, member.observed, &label).await;
+            let files = member_files(settings, member.observed, label).await;
             let files = files.ok_or_else(|| format!("the files of {label} were not reached"))?;
             let remains = files
                 .remains(search)

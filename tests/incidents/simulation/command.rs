@@ -1,28 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
-//! The simulated runner. The plugins run unchanged, over real files. Only the processes on the nodes, the network and
-//! the clock are simulated. `docs/development/incidents.md` describes its use.
-
-#![cfg(target_os = "linux")]
-#![allow(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    clippy::print_stderr,
-    clippy::exit
-)]
-
-mod agent;
-mod clock;
-mod etcd;
-mod helper;
-mod node;
-mod port;
-mod programs;
-mod results;
-mod search;
-mod site;
-mod streams;
-mod workstation;
-mod world;
+// SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
+//! The command line of the simulated runner.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -32,6 +11,8 @@ use incidents::script::Script;
 use incidents::simulated::IMPOSSIBLE;
 use incidents::{Fault, Incident, generator};
 use rustix::process::{Resource, Rlimit, setrlimit};
+
+use crate::simulation::{clock, search, site, streams, workstation};
 
 const MAX_PROCESSOR_SECONDS: u64 = 30;
 
@@ -46,7 +27,7 @@ enum Command {
     Search { first: u64, last: u64 },
 }
 
-fn main() -> ExitCode {
+pub fn run() -> ExitCode {
     let fault = match Command::parse() {
         Command::Search { first, last } => return search::run(first..=last),
         Command::Generate { seed } => {
@@ -86,9 +67,12 @@ fn play(path: &Path) -> Result<(), Fault> {
     let leftovers = directory.path().to_owned();
     std::panic::set_hook(Box::new(move |panic| {
         streams::release();
+        let payload = panic.payload();
+        let text = payload.downcast_ref::<String>().map(String::as_str);
+        let text = text.or(payload.downcast_ref::<&str>().copied());
         eprintln!(
             "{}\nat {}",
-            panic.payload_as_str().unwrap_or_default(),
+            text.unwrap_or_default(),
             panic.location().unwrap()
         );
         let _ = std::fs::remove_dir_all(&leftovers);

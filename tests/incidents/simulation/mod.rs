@@ -1,0 +1,18 @@
+// SPDX-License-Identifier: Apache-2.0
+// SPDX-License-Identifier: Apache-2.0
+//! Simulates the processes on the nodes, the network and the clock.
+
+mod agent;
+mod clock;
+pub mod command;
+mod etcd;
+mod helper;
+mod node;
+mod port;
+mod programs;
+mod results;
+mod search;
+mod site;
+mod streams;
+mod workstation;
+mod world;
