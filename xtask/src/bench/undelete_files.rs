@@ -17,6 +17,7 @@ use super::top::{Outcome, connect_to, under_writes};
 const BATCHES: usize = 10_000;
 const BATCH_OBJECTS: usize = 100;
 const DELETED_OBJECTS: usize = 100;
+const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub fn run(printer: Printer) -> Result<ExitCode, ShownError> {
     let programs = Programs::built();
@@ -32,10 +33,13 @@ fn measure(programs: &Programs, printer: Printer) -> Outcome<bool> {
         Lab::temporary(LabSpec::for_stateful_sets("bench-files", 1))?,
         Runtime::new()?,
     );
-    let client = runtime.block_on(connect_to(
-        &lab.endpoints(),
-        [lab.ca(), lab.client_cert(), lab.client_key()],
-    ))?;
+    let connect = || {
+        runtime.block_on(connect_to(
+            &lab.endpoints(),
+            [lab.ca(), lab.client_cert(), lab.client_key()],
+        ))
+    };
+    let mut client = connect()?;
     lab.kubectl_with(["create", "namespace", "shop"])
         .attempt()?;
     let objects = (0..DELETED_OBJECTS).map(|it| {
@@ -45,7 +49,13 @@ fn measure(programs: &Programs, printer: Printer) -> Outcome<bool> {
     for batch in 0..BATCHES {
         let key = |it| format!("/registry/a.io/scans/ns-{}/scan-{batch}-{it}", it % 50);
         let puts = (0..BATCH_OBJECTS).map(|it| TxnOp::put(key(it), [b'x'; 780], None));
-        runtime.block_on(client.txn(Txn::new().and_then(Vec::from_iter(puts))))?;
+        let txn = Txn::new().and_then(Vec::from_iter(puts));
+        let write = async { tokio::time::timeout(WRITE_TIMEOUT, client.txn(txn.clone())).await };
+        if !matches!(runtime.block_on(write), Ok(Ok(_))) {
+            printer.note(&format!("batch {batch} got no answer, and is sent again"));
+            client = connect()?;
+            runtime.block_on(client.txn(txn))?;
+        }
     }
     let data = lab.node(0).host_path("/var/lib/etcd/member");
     let logs = || {
