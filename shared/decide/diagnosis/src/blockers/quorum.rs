@@ -412,6 +412,7 @@ fn add_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
     // Neither can be replaced while the other is down.
     if healthy >= candidate.view.quorum.quorum
         && unhealthy().all(|m| candidate.view.needs_new_data(m) && candidate.is_removable(m))
+        && (candidate.is_resumed || is_allowed_with_the_others(candidate))
     {
         let operation = planner::Operation::Replace {
             member: candidate.target.name.clone(),
@@ -452,6 +453,15 @@ fn add_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
         }
     }
     Some(Refusal::from_remedy(id, sentence, remedy))
+}
+
+/// Whether the replacement could run if it also removed every unhealthy voter.
+fn is_allowed_with_the_others(candidate: &Candidate<'_>) -> bool {
+    let mut joint = candidate.clone();
+    joint.also_remove = Vec::from_iter(candidate.unhealthy_voters().map(|m| m.cli_name()));
+    candidate.also_remove.is_empty()
+        && !joint.also_remove.is_empty()
+        && joint.blockers().iter().all(|it| it.id.asks_for_consent())
 }
 
 impl<'a> Candidate<'a> {

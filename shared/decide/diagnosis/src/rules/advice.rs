@@ -55,6 +55,9 @@ impl<'a> ClusterView<'a> {
             .and_then(|_| self.joint_replacement(&candidate))
         {
             ((finding.remedy.text, commands), blocker) = (joint, None);
+            for other in candidate.unhealthy_voters() {
+                finding = finding.with_effects(self.replacement_effects(other));
+            }
         }
         let finding = finding.with_effects(self.replacement_effects(member));
         let finding = self.add_replacement(finding, member, &candidate, commands);
