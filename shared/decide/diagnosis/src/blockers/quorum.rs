@@ -455,12 +455,16 @@ fn add_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
     Some(Refusal::from_remedy(id, sentence, remedy))
 }
 
-/// Whether the replacement could run if it also removed every unhealthy voter.
+/// Whether the replacement could run if it also removed every unhealthy voter, and those could join again.
 fn is_allowed_with_the_others(candidate: &Candidate<'_>) -> bool {
+    let can_return = |member: &MemberView<'_>| {
+        !Candidate::new(candidate.view.clone(), member.target()).has_target_blocker()
+    };
     let mut joint = candidate.clone();
     joint.also_remove = Vec::from_iter(candidate.unhealthy_voters().map(|m| m.cli_name()));
     candidate.also_remove.is_empty()
         && !joint.also_remove.is_empty()
+        && candidate.unhealthy_voters().all(can_return)
         && joint.blockers().iter().all(|it| it.id.asks_for_consent())
 }
 
