@@ -13,11 +13,12 @@ use tokio::runtime::Runtime;
 use super::health::{Programs, met};
 use super::top::{Outcome, connect_to, under_writes};
 
-/// etcd purges its log only after 10,000 entries. Four objects fill a page, so these take 1 GB.
-const BATCHES: usize = 10_000;
-const BATCH_OBJECTS: usize = 100;
+/// Four objects fill a page, so these take 1 GB. etcd keeps up to 15,000 transactions in memory, so larger ones would
+/// exceed the limit of a lab's node.
+const BATCHES: usize = 50_000;
+const BATCH_OBJECTS: usize = 20;
+const WRITERS: usize = 8;
 const DELETED_OBJECTS: usize = 100;
-const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub fn run(printer: Printer) -> Result<ExitCode, ShownError> {
     let programs = Programs::built();
@@ -33,30 +34,30 @@ fn measure(programs: &Programs, printer: Printer) -> Outcome<bool> {
         Lab::temporary(LabSpec::for_stateful_sets("bench-files", 1))?,
         Runtime::new()?,
     );
-    let connect = || {
-        runtime.block_on(connect_to(
-            &lab.endpoints(),
-            [lab.ca(), lab.client_cert(), lab.client_key()],
-        ))
-    };
-    let mut client = connect()?;
+    let client = runtime.block_on(connect_to(
+        &lab.endpoints(),
+        [lab.ca(), lab.client_cert(), lab.client_key()],
+    ))?;
     lab.kubectl_with(["create", "namespace", "shop"])
         .attempt()?;
     let objects = (0..DELETED_OBJECTS).map(|it| {
         format!(r#"{{"apiVersion":"v1","kind":"ConfigMap","metadata":{{"name":"map-{it}"}}}}"#)
     });
     printer.note("filling the cluster");
-    for batch in 0..BATCHES {
-        let key = |it| format!("/registry/a.io/scans/ns-{}/scan-{batch}-{it}", it % 50);
-        let puts = (0..BATCH_OBJECTS).map(|it| TxnOp::put(key(it), [b'x'; 780], None));
-        let txn = Txn::new().and_then(Vec::from_iter(puts));
-        let write = async { tokio::time::timeout(WRITE_TIMEOUT, client.txn(txn.clone())).await };
-        if !matches!(runtime.block_on(write), Ok(Ok(_))) {
-            printer.note(&format!("batch {batch} got no answer, and is sent again"));
-            client = connect()?;
-            runtime.block_on(client.txn(txn))?;
+    let fill = |first: usize| {
+        for batch in (first..BATCHES).step_by(WRITERS) {
+            let key = |it| format!("/registry/a.io/scans/ns-{}/scan-{batch}-{it}", it % 50);
+            let puts = (0..BATCH_OBJECTS).map(|it| TxnOp::put(key(it), [b'x'; 780], None));
+            runtime.block_on(client.txn(Txn::new().and_then(Vec::from_iter(puts))))?;
         }
-    }
+        Outcome::Ok(())
+    };
+    std::thread::scope(|scope| {
+        for writer in Vec::from_iter((0..WRITERS).map(|it| scope.spawn(move || fill(it)))) {
+            writer.join().map_err(|_| "a thread panicked")??;
+        }
+        Outcome::Ok(())
+    })?;
     let data = lab.node(0).host_path("/var/lib/etcd/member");
     let logs = || {
         Ok::<_, std::io::Error>(
