@@ -77,8 +77,9 @@ fn measure(programs: &Programs, printer: Printer) -> Outcome<bool> {
         .within(PATIENCE)
         .attempt()?;
 
-    let user =
-        User::new(String::new(), &lab.folder().join("bin")).env("KUBECONFIG", lab.kubeconfig());
+    let user = User::default()
+        .path_first(&lab.folder().join("bin"))
+        .env("KUBECONFIG", lab.kubeconfig());
     let undelete = |since: &str| -> Outcome<(f64, u64)> {
         let mut command = user.command(programs.folder.join("kubectl-etcd_replace"));
         command
