@@ -312,6 +312,21 @@ impl Network {
         self.servers.insert(pid, leader);
     }
 
+    /// etcd 3.4 accepts a heartbeat for the member `id` if it has only that member's address and cluster id.
+    fn misdeliver_heartbeat(&mut self, leader: &Server, id: u64, commit: u64) {
+        let urls = &leader.membership.members[&id].peer_urls;
+        let receiver = self.reachable(&leader.settings).find(|(_, it)| {
+            it.settings.release == Release::V3_4_23
+                && it.identity.cluster == leader.identity.cluster
+                && it.state.term <= leader.state.term
+                && !it.membership.removed.contains(&leader.id())
+                && *urls == [it.settings.get("listen-peer-urls")]
+        });
+        if let Some((pid, _)) = receiver {
+            self.server(pid).commit_to(commit);
+        }
+    }
+
     /// Returns whether more entries were committed.
     fn send_round(&mut self, leader: &mut Server) -> bool {
         let Role::Leader { followers } = &leader.role else {
@@ -320,6 +335,8 @@ impl Network {
         let mut followers = followers.clone();
         for id in Vec::from_iter(leader.membership.members.keys().copied()) {
             let Some(pid) = self.peer(leader, id) else {
+                let matched = followers.get(&id).map_or(0, |it| it.matched);
+                self.misdeliver_heartbeat(leader, id, matched.min(leader.state.commit));
                 continue;
             };
             let server = self.server(pid);

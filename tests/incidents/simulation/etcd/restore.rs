@@ -24,9 +24,10 @@ pub fn restore_snapshot(snapshot: &Path, settings: &Settings) -> Result<(), Stri
     let mut store = Store::read(snapshot).map_err(|_| "invalid database")?;
     let index = membership.members.len() as u64;
     store.set_consistent_index(index);
-    store.change_bucket("members").clear();
-    store.change_bucket("members_removed").clear();
+    // etcd 3.4 leaves the old member list in the database, and uses only that of the raft snapshot.
     if settings.release > Release::V3_4_23 {
+        store.change_bucket("members").clear();
+        store.change_bucket("members_removed").clear();
         store.set("meta", "term", 1_u64.to_be_bytes());
         for (id, member) in &membership.members {
             store.set(
