@@ -340,6 +340,22 @@ fn a_member_that_a_forced_start_left_behind_needs_consent_after_the_logs_were_pu
 }
 
 #[test]
+fn a_deletion_that_was_compacted_away_counts_as_a_write() {
+    let write = |key: &str, value: &str| (key.to_owned(), value.to_owned());
+    let history = [write("/gone", "1"), write("/a", "2"), write("/a", "3")];
+    let kept = read(Some(database(&history, 0)), None);
+    let unconfirmed_writes = |first: Write| {
+        let history = [first, write("/a", "2"), write("/a", "3")];
+        let member = read(Some(database(&history, history.len())), None);
+        let overlap = kept.overlap(&member.outline(Depth::All));
+        judge(&member.facts, &overlap, Circumstances::default()).unconfirmed_writes
+    };
+    assert_eq!(unconfirmed_writes(write("/gone", "1")), 0);
+    // The compaction removes this record, as it removes those of a deleted key.
+    assert_eq!(unconfirmed_writes(write("/a", "1")), 1);
+}
+
+#[test]
 fn a_database_beside_the_log_of_another_history_is_reported() {
     let random = &mut Rng::with_seed(1);
     let (ours, theirs) = (writes(random, "ours", 20), writes(random, "theirs", 30));

@@ -105,6 +105,15 @@ fn a_choice_is_called_lossless_only_with_equal_hashes_of_the_current_data() {
 }
 
 #[test]
+fn a_member_of_a_second_cluster_on_the_same_nodes_is_not_replaced() {
+    let mut observation = first_restored_at("https://10.0.0.1:2380");
+    let mut third = listed(3);
+    third.peer_urls = vec!["https://10.0.0.3:12380".to_owned()];
+    member_mut(&mut observation, 1).member_list = answered(vec![listed(1), listed(2), third]);
+    assert!(blockers(&observation, 1).contains(&RefusalId::NotTheMember));
+}
+
+#[test]
 fn a_member_of_a_cluster_on_other_nodes_is_only_replaced_by_choice() {
     let observation = first_restored_at("https://10.9.9.9:2380");
     assert_eq!(blockers(&observation, 1), [RefusalId::NotTheMember]);
