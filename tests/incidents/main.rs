@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! The simulated runner. The plugins run unchanged, over real files. `docs/development/incidents.md` describes its use.
 
 #![allow(

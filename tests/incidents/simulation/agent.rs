@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! The node's side of a login: the frames of the node helper's `agent`, and the connections that it opens.
 
 use std::collections::BTreeMap;

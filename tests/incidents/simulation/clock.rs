@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! The simulated clock, and repeatable random numbers.
 //!
 //! The standard library reads both from the C library. This program defines those two functions itself, so the

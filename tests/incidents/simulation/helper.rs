@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! The commands of the node helper. The real helper and the real inspector run those that work on files. Plain reads,
 //! which are too many to start a process for each, and the commands about processes are answered here.
 

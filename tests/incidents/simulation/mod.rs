@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! Simulates the processes on the nodes, the network and the clock.
 
 mod agent;

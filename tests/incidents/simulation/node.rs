@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! A node: a directory that stands for its root, and the state of systemd's unit for etcd.
 
 use std::collections::BTreeMap;

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! Serves a connection to a simulated etcd, with HTTP/2 for gRPC or HTTP/1 for the pages.
 
 use std::time::Duration;

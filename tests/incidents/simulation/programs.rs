@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! The programs that the plugins run on a node. Shell scripts really run, on the node's directory. Anything else
 //! that is not listed here ends the simulation, so that no answer is made up.
 
@@ -18,6 +17,7 @@ use crate::simulation::results::Input;
 use crate::simulation::workstation::keeping_quorum;
 use crate::simulation::world::{TICK, World, world};
 
+const NOT_ACTIVE: usize = 3;
 const NOT_INSTALLED: usize = 127;
 /// The shell runs these functions instead of the programs, and the simulation then carries out the calls.
 const RECORD_CALLS: &str =
@@ -257,6 +257,7 @@ impl World {
             ["show", .., unit] => Output::of(format!("Id={unit}\nLoadState=not-found\n")),
             ["cat", _] => Output::of(fs::read(machine.path(UNIT_FILE)).unwrap()),
             ["is-enabled", ..] => Output::of("enabled\n"),
+            ["status", ..] if !is_ready => Output::failed(NOT_ACTIVE, ""),
             ["show-environment" | "reset-failed" | "status", ..] => Output::default(),
             ["daemon-reload"] => {
                 machine.drop_ins = machine.drop_ins_on_disk();

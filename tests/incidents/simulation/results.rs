@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! Remembers the results of programs that only read, because starting them takes most of a simulation's time.
 
 use std::collections::HashMap;

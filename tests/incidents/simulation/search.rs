@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! Plays generated incidents, and shrinks the first of each kind of violation.
 
 use std::collections::BTreeMap;

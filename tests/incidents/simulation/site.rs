@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! The simulated runner: what a script needs, done in the [`World`].
 
 use std::collections::BTreeMap;

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! Captures what a command prints, and ends what a killed command leaves open.
 
 #![allow(unsafe_code)]

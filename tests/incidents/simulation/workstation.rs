@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! Runs a plugin on a thread of this process, and connects it to the simulated nodes.
 
 use std::ffi::OsString;

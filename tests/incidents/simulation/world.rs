@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! All nodes and their processes. They act only when somebody looks, and then catch up with the clock.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 
 //! Runs one operation of a plan for `repair`, with the same checks as its own command.
 

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! The client API: gRPC calls, and the HTTP pages.
 
 use std::fmt::Write as _;
@@ -14,6 +13,7 @@ use super::apply::{Lease, NO_SPACE, NOT_FOUND, NOT_LEARNER, Request};
 use super::membership::{ConfChange, Member, hashed_id};
 use super::raft::REQUEST_TIMEOUT;
 use super::server::{Answer, Network, Pid, Role, Server};
+use super::store::COMPACTED;
 use crate::simulation::clock;
 
 /// How long a peer must have been connected before it counts for a change of the members.
@@ -118,9 +118,15 @@ impl Network {
                 ));
             }
             "HashKV" => {
+                let revision: i64 = call.decode();
+                if server.settings.release == Release::V3_4_23
+                    && (1..=server.store.compacted()).contains(&revision)
+                {
+                    return Err(COMPACTED.into());
+                }
                 let response = pb::PbHashKvResponse {
                     header,
-                    hash: server.store.hash(call.decode())?,
+                    hash: server.store.hash(revision)?,
                     compact_revision: if server.store.compacted() > 0 {
                         server.store.compacted()
                     } else {

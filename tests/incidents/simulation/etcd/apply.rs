@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! Applies committed entries to the database and to the member list.
 
 use etcd_client::proto as pb;

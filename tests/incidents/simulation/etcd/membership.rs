@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! The member list, as the v2 store, the log and the database record it.
 
 use std::collections::{BTreeMap, BTreeSet};

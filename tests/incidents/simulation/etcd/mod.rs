@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! A simulated etcd, which keeps real database, log and snapshot files. It has the decisions of the real server, and
 //! none of its concurrency. The real runner shows where the two differ.
 

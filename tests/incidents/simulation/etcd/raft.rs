@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! Elections and replication. Messages arrive at once or never. Like raft, it compares only terms and indexes, so
 //! it cannot tell two histories with the same numbers apart.
 

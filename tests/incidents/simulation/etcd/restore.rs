@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! `etcdctl snapshot restore`.
 
 use std::fs::{self, File};

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! The state of one etcd process, and of all processes together.
 
 use std::collections::{BTreeMap, BTreeSet};

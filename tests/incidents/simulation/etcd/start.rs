@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! What etcd does with its files and its peers when it starts (`etcdserver.NewServer`).
 
 use std::collections::{BTreeMap, BTreeSet};

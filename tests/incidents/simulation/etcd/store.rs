@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! The database: etcd's buckets and its history of keys, in a bbolt file.
 
 use std::collections::BTreeMap;

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-// SPDX-License-Identifier: Apache-2.0
 //! Reads and writes the write-ahead log and the raft snapshots. A log has one segment, and is never rotated.
 
 use std::fs::{self, File};

@@ -15,13 +15,14 @@ use futures_util::future::{OptionFuture, join_all};
 use jiff::Timestamp;
 use model::{
     ClusterId, HashKv, KubernetesObservation, ListedMember, MemberObservation, OBSERVATION_SCHEMA,
-    Observation, Probe, ProbeErrorKind, ProcessObservation, ResponseHeader, Via,
+    Observation, Probe, ProbeErrorKind, ProcessObservation, Via,
 };
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::assign::{PeerTls, assign, endpoints_by_member};
+use super::hash_revision::{LATEST, lowest_revisions};
 use super::http_listener::HttpListeners;
 use super::process_match::peer_endpoints;
 use super::recheck::{self, RecheckReason};
@@ -204,6 +205,8 @@ struct Collector {
     hash_deadline: Option<Instant>,
     /// The revision for HashKV of each cluster that answers, once they are fixed.
     hash_revisions: Option<BTreeMap<ClusterId, i64>>,
+    /// The clusters whose members have been asked for the hash of their latest revision.
+    hashed_at_latest: BTreeSet<ClusterId>,
     /// Whether to probe the endpoints in each etcd process's flags, even if the process is found late.
     should_probe_processes: bool,
     peer_handshakes: Vec<PeerTls>,
@@ -230,6 +233,7 @@ impl Collector {
             hashes: Vec::new(),
             hash_deadline: None,
             hash_revisions: None,
+            hashed_at_latest: BTreeSet::new(),
             should_probe_processes: matches!(access.report.via, Via::Docker | Via::Ssh)
                 && !options.only_known,
             peer_handshakes: Vec::new(),
@@ -259,6 +263,7 @@ impl Collector {
             let is_idle = self.tasks.is_empty() && hash_deadline.is_none();
             if is_idle && !awaits_processes && kube_query.is_none() {
                 self.probe_stored_members(&access.expected.members);
+                self.hash_again_if_compacted();
                 if self.tasks.is_empty() {
                     break;
                 }
@@ -490,44 +495,45 @@ impl Collector {
         self.hash_revisions = Some(revisions);
     }
 
+    /// A member can be further behind than the last compaction of the others. They are then compared without it.
+    fn hash_again_if_compacted(&mut self) {
+        let mut compacted = self.responses.clone();
+        compacted.retain(|response| {
+            self.hashes.iter().any(|(endpoint, hash)| {
+                *endpoint == response.endpoint
+                    && hash.error().map(|it| it.kind) == Some(ProbeErrorKind::Compacted)
+            })
+        });
+        for (cluster, lowest) in lowest_revisions(compacted.iter().filter_map(|it| it.header)) {
+            let revisions = self.hash_revisions.get_or_insert_default();
+            let tried = revisions.entry(cluster).or_default();
+            let revision = if lowest > *tried {
+                *tried = lowest;
+                lowest
+            } else if self.hashed_at_latest.insert(cluster) {
+                // etcd 3.4 rejects even the revision of the compaction, at which an idle cluster can stay.
+                LATEST
+            } else {
+                continue;
+            };
+            for response in &compacted {
+                if response.header.is_some_and(|it| it.cluster_id == cluster) {
+                    self.hashes.retain(|(it, _)| *it != response.endpoint);
+                    self.spawn_hash(response, revision);
+                }
+            }
+        }
+    }
+
     fn spawn_hash(&mut self, response: &Arc<GrpcSummary>, revision: i64) {
         let prober = self.prober.clone();
         let response = Arc::clone(response);
         self.tasks.spawn(async move {
-            let hash = prober.hash(&response, revision).await;
+            let mut hash = prober.hash(&response, revision).await;
+            if let (LATEST, Probe::Answered { value, .. }) = (revision, &mut hash) {
+                value.revision = value.header.revision;
+            }
             TaskResult::Hash(response.endpoint.clone(), hash)
         });
-    }
-}
-
-/// Returns the lowest revision of each cluster. One cluster's revision may be compacted in another.
-fn lowest_revisions(headers: impl Iterator<Item = ResponseHeader>) -> BTreeMap<ClusterId, i64> {
-    let mut revisions = BTreeMap::new();
-    for header in headers.filter(|header| header.revision > 0) {
-        let lowest = revisions
-            .entry(header.cluster_id)
-            .or_insert(header.revision);
-        *lowest = header.revision.min(*lowest);
-    }
-    revisions
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_cluster_has_its_own_hash_revision() {
-        let header = |cluster, revision| ResponseHeader {
-            cluster_id: ClusterId(cluster),
-            revision,
-            ..ResponseHeader::default()
-        };
-        let headers = [header(2, 1), header(1, 905), header(1, 900), header(1, 0)];
-        let revisions = lowest_revisions(headers.into_iter());
-        assert_eq!(
-            revisions,
-            BTreeMap::from([(ClusterId(1), 900), (ClusterId(2), 1)])
-        );
     }
 }

@@ -5,6 +5,7 @@
 mod assign;
 mod gather;
 mod grpc_probe;
+mod hash_revision;
 mod health_page;
 mod hedged_read;
 mod history_hashes;

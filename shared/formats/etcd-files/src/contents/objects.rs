@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::facts::Facts;
+use super::facts::{Condition, Facts};
 use super::read::Contents;
 use super::records::{DELETED, Record, Records, digest};
 
@@ -102,10 +102,22 @@ impl Contents {
                 // Either file may have the later write. A value that equals neither has the key listed.
                 Some((stored, old, combine([old.value, new.value, 0])))
             }
+            // The database may have deleted the key, and compacted the deletion away.
+            (None, Some(new)) if new.value != DELETED && self.may_have_compacted(new) => {
+                Some((replayed, new, combine([DELETED, new.value, 0])))
+            }
             (_, Some(new)) => Some((replayed, new, new.value)),
             (old, None) => old.map(|old| (stored, old, old.value)),
         });
         latest.filter(|(_, _, value)| *value != DELETED)
+    }
+
+    /// Whether the database may have applied this write of an older log, although it has no record of it.
+    fn may_have_compacted(&self, replayed: &Record) -> bool {
+        !self.is_continued
+            && self.facts.database == Condition::Whole
+            && self.facts.is_database_ahead_of_log()
+            && replayed.revision < self.facts.compact_revision
     }
 }
 

@@ -29,9 +29,14 @@ impl Contents {
         let (facts, log) = (&self.facts, &self.log);
         let applied = facts.identity.consistent_index?;
         let entries = &log.entries[..log.entries.partition_point(|it| it.index <= applied)];
+        // A founder that starts without its log writes a new one, which ends before its database.
+        let end = match facts.log {
+            Condition::Whole => applied.min(facts.last_index),
+            _ => applied,
+        };
         if facts.database != Condition::Whole
             || facts.beginning != Beginning::Empty
-            || entries.len() as u64 != applied
+            || entries.len() as u64 != end
         {
             return None;
         }

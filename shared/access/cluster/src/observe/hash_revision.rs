@@ -1,0 +1,44 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Chooses the revision at which the members of a cluster are hashed.
+
+use std::collections::BTreeMap;
+
+use model::{ClusterId, ResponseHeader};
+
+/// Asks HashKV for the member's latest revision.
+pub(super) const LATEST: i64 = 0;
+
+/// Returns the lowest revision of each cluster. One cluster's revision may be compacted in another.
+pub(super) fn lowest_revisions(
+    headers: impl Iterator<Item = ResponseHeader>,
+) -> BTreeMap<ClusterId, i64> {
+    let mut revisions = BTreeMap::new();
+    for header in headers.filter(|header| header.revision > 0) {
+        let lowest = revisions
+            .entry(header.cluster_id)
+            .or_insert(header.revision);
+        *lowest = header.revision.min(*lowest);
+    }
+    revisions
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_cluster_has_its_own_hash_revision() {
+        let header = |cluster, revision| ResponseHeader {
+            cluster_id: ClusterId(cluster),
+            revision,
+            ..ResponseHeader::default()
+        };
+        let headers = [header(2, 1), header(1, 905), header(1, 900), header(1, 0)];
+        let revisions = lowest_revisions(headers.into_iter());
+        assert_eq!(
+            revisions,
+            BTreeMap::from([(ClusterId(1), 900), (ClusterId(2), 1)])
+        );
+    }
+}
