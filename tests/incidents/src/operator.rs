@@ -95,6 +95,11 @@ impl<S: Site> Incident<S> {
             let flags = flags.split('`').next().unwrap_or_default();
             choices.insert(0, vec![format!("{REPAIR} --destroyed {flags}")]);
         }
+        // This command stands inside its condition, for the same reason.
+        for condition in text.split("is permanently gone, run `").skip(1) {
+            let command = condition.split('`').next().unwrap_or_default();
+            choices.insert(0, vec![command.to_owned()]);
+        }
         for commands in &mut choices {
             commands.retain(|it| it.contains("etcd-replace ") || it.contains("systemctl "));
         }
