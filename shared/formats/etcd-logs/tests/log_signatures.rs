@@ -70,7 +70,7 @@ fn ids(line: &[u8]) -> BTreeSet<String> {
 #[test]
 fn the_catalogue_is_complete_and_consistent() {
     let catalogue = load_catalogue();
-    assert_eq!(catalogue.signatures().len(), 198);
+    assert_eq!(catalogue.signatures().len(), 202);
     // 261 texts of the sources, and those that real runs and releases showed beside them.
     let texts: usize = catalogue.signatures().iter().map(|s| s.texts.len()).sum();
     assert!(texts >= 261, "{texts}");

@@ -18,7 +18,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "etcd#10722"
@@ -48,7 +48,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "bbolt tx.go"
@@ -71,7 +71,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "bbolt tx_check.go"
@@ -93,7 +93,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "bbolt#358"
@@ -124,7 +124,7 @@ signatures:
       Compare the members with `etcdctl endpoint hashkv --cluster`. Replace this member while the
       others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "etcd#10010"
@@ -149,7 +149,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "bbolt freelist.go"
@@ -173,7 +173,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     explained_by: [disk-full, disk-ro, fs-unsupported, perm, oom, db-open-os]
     references:
@@ -252,7 +252,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "bbolt db.go"
@@ -275,7 +275,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "bbolt bucket.go"
@@ -306,7 +306,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "etcd#10010"
@@ -369,7 +369,7 @@ signatures:
       Check the data directory. If the database is damaged or every start panics, replace this
       member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: { health: "db DIR" }
     references:
       - "bbolt#229"
@@ -389,6 +389,8 @@ signatures:
     remedy: >-
       Check `dmesg` for I/O errors, and replace the disk if there are any. Then replace this
       member.
+    without_quorum: >-
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead of replacing it.
     command: replace-member
     references:
       - "Go runtime"
@@ -442,6 +444,8 @@ signatures:
     remedy: >-
       Repair the disk or free space. If the database does not open
       afterwards, replace the member.
+    without_quorum: >-
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead of replacing it.
     explained_by: [disk-full, disk-ro]
     references:
       - "etcd mvcc/backend/batch_tx.go"
@@ -555,6 +559,8 @@ signatures:
     remedy: >-
       For "unreachable unfreed" pages, stop the member and run `etcdutl defrag`. For any other
       error, replace the member.
+    without_quorum: >-
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead of replacing it.
     references:
       - "bbolt#581"
       - "bbolt#1164"

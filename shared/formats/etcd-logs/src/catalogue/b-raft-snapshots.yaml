@@ -15,6 +15,8 @@ signatures:
     remedy: >-
       Check the disk for errors. If the member cannot start from an older raft snapshot, replace
       it.
+    without_quorum: >-
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead of replacing it.
     references:
       - "etcd etcdserver/api/snap/snapshotter.go"
     texts:
@@ -67,7 +69,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "etcd etcdserver/api/snap/snapshotter.go"
@@ -88,7 +90,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "etcd#11949"
@@ -120,7 +122,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     explained_by: [snap-db-missing, snap-corrupt, disk-full, disk-ro, perm]
     references:
@@ -215,6 +217,8 @@ signatures:
       file was restored, or writes were lost.
     remedy: >-
       Replace this member. Never copy only the db file into an existing data directory.
+    without_quorum: >-
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead of replacing it.
     command: replace-member
     references:
       - "etcd etcdserver/bootstrap.go"
@@ -237,7 +241,7 @@ signatures:
       Replace this member while the others have quorum. Do not copy in a db file from another
       member or backup.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "etcd etcdserver/bootstrap.go"

@@ -16,7 +16,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "etcd wal/wal.go"
@@ -46,7 +46,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     explained_by: [wal-crc, wal-maxentry, wal-slice, wal-snap, disk-ro, disk-full, perm]
     references:
@@ -90,6 +90,8 @@ signatures:
     remedy: >-
       Check that the data volume is mounted and readable, and move member/snap back if it was
       moved. If neither is the cause, replace this member.
+    without_quorum: >-
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead of replacing it.
     command: replace-member
     explained_by: [perm, disk-ro]
     references:
@@ -141,6 +143,8 @@ signatures:
       backups were mixed.
     remedy: >-
       Replace the member. Never combine snap/ and wal/ from different backups.
+    without_quorum: >-
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead of replacing it.
     command: replace-member
     references:
       - "etcd wal/wal.go"
@@ -163,7 +167,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "etcd wal/wal.go"
@@ -186,7 +190,7 @@ signatures:
       and 3.5.6, upgrade to 3.5.7 or later instead, which repairs an incomplete last record at
       startup.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "k0sproject/k0s#2553"
@@ -219,6 +223,8 @@ signatures:
     remedy: >-
       Check the disk for free space, I/O errors and permissions. If its
       data directory is missing, rename that back first, or else replace the member.
+    without_quorum: >-
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead of replacing it.
     explained_by: [disk-full, disk-ro, perm]
     references:
       - "etcd etcdserver/raft.go"
@@ -270,6 +276,8 @@ signatures:
     remedy: >-
       Stop etcd so that it does not start with an empty directory. Put the data back if it was
       moved or its volume unmounted, or else replace this member while the others have quorum.
+    without_quorum: >-
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead of replacing it.
     references:
       - "etcd etcdserver/server.go"
     texts:

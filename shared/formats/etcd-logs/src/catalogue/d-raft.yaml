@@ -42,7 +42,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "etcd#3591"
@@ -92,7 +92,7 @@ signatures:
     remedy: >-
       Replace this member while the others have quorum.
     without_quorum: >-
-      If there is no quorum, use `kubectl etcd-replace recover` instead.
+      If it is the only member or there is no quorum, use `kubectl etcd-replace recover` instead.
     command: replace-member
     references:
       - "etcd etcdserver/server.go"

@@ -194,6 +194,7 @@
     # The pods of Bitnami's chart are named RELEASE-etcd-N.
     - { text: "/bitnami/etcd/", kind: any, needs: ["-etcd-"] }
     - { text: "not adding self to cluster", kind: plain }
+    - { text: "/etcd/prestop.sh", kind: plain }
 - event: platform
   platform: talos
   texts:

@@ -207,7 +207,8 @@ signatures:
     remedy: >-
       Check `dmesg` for I/O errors, then repair or replace the disk and mount it writable.
     details: >-
-      `smartctl -a DEVICE` shows the health of the disk. We have not run these commands.
+      `smartctl -a DEVICE` shows the health of the disk. We have not run these commands. If the
+      disk is writable, check ProtectSystem and ReadWritePaths in the unit, or the container's mounts.
     references:
       - "errno EROFS"
       - "errno EIO"

@@ -13,7 +13,7 @@ signatures:
       Applying a request took more than 100 ms because of a slow disk, too little CPU, or very large
       ranges.
     remedy: >-
-      Check disk latency (the wal_fsync and backend_commit metrics), CPU throttling and large
+      Check disk latency (the wal_fsync and backend_commit metrics), free memory, CPU throttling and large
       LIST requests.
     at_least: 5
     explained_by: [expensive-read]
@@ -373,7 +373,7 @@ signatures:
       A proposal was not committed in time because of a lost quorum, an election, or a slow disk.
     remedy: >-
       Check that a majority of voting members is running and reachable. If so, check disk
-      latency on each member.
+      latency and free memory on each member.
     at_least: 2
     repeats_seconds: 60
     over_when: [ready, leader]

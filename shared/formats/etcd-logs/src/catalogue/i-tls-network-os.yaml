@@ -17,6 +17,7 @@ signatures:
       Check the issuer, expiry date, SANs and key usage of the certificates at both ends, and any
       allowed names such as --peer-cert-allowed-cn. All members must trust the same CA.
     repeats_seconds: 30
+    explained_by: [tls-expired, tls-unknown-ca, tls-san, tls-eku]
     over_when: [ready, peer]
     references:
       - "etcd docs: op-guide/security"
@@ -543,7 +544,8 @@ signatures:
       Make the user that runs etcd the owner of the data directory, with mode 0700. With SELinux,
       also restore its labels.
     details: >-
-      `restorecon -R` does that. We have not run `restorecon`.
+      `restorecon -R` does that. We have not run `restorecon`. A snap or a unit with a sandbox
+      can also be denied a path that its user owns.
     references:
       - "etcd etcdserver/bootstrap.go"
     texts:
@@ -570,6 +572,52 @@ signatures:
         kind: os
         needs: ["/member/", "/member:"]
 
+  - id: confined
+    severity: fatal
+    rank: 31
+    origin: node
+    writers: etcd
+    title: "etcd runs in a snap, and may not use this path"
+    meaning: >-
+      A strictly confined snap can write only to its own directories below /var/snap, which snapd
+      creates. The owner and mode of a path do not change that.
+    remedy: >-
+      Check that the data directory is below /var/snap/etcd/common, and that snapd starts etcd. If
+      the member has data elsewhere, move it there first.
+    references:
+      - "snapcraft docs: data locations"
+    texts:
+      - text: "/var/snap/{rest:word}: permission denied"
+        kind: os
+        except: ["/member/"]
+
+  - id: path-unusable
+    severity: fatal
+    rank: 33
+    origin: node
+    writers: etcd
+    title: "the operating system refuses an operation on one of etcd's paths"
+    cause: "etcd cannot use {path}: {error}"
+    meaning: >-
+      Something else is in the place of one of etcd's files or directories, or its file system has
+      reached a limit. This does not show that the data is damaged.
+    remedy: >-
+      Correct what the error says about this path. If a stray file or directory is in the way, move
+      it out of the data directory, and keep everything else.
+    references:
+      - "errno(3)"
+    texts:
+      - { text: " {path:word}: {error=is a directory}", kind: os, fatal_only: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=not a directory}", kind: os, fatal_only: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=file exists}", kind: os, fatal_only: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=directory not empty}", kind: os, fatal_only: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=too many levels of symbolic links}", kind: os, fatal_only: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=file name too long}", kind: os, fatal_only: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=file too large}", kind: os, fatal_only: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=disk quota exceeded}", kind: os, fatal_only: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=device or resource busy}", kind: os, fatal_only: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=transport endpoint is not connected}", kind: os, fatal_only: true, except: ["list data directory"] }
+
   - id: data-dir-unusable
     severity: fatal
     rank: 33
@@ -577,10 +625,11 @@ signatures:
     writers: any
     title: "the data directory cannot be listed"
     meaning: >-
-      etcd lists its data directory before it starts. This fails if the path is a file or its
-      mount is broken.
+      etcd lists its data directory before it starts. This fails if its user may not read the
+      path, the path is a file, or its mount is broken. etcd 3.3 and 3.4 do not say which.
     remedy: >-
-      Check that --data-dir names a directory and that its volume is mounted and readable.
+      Check the owner and permissions of the data directory and its parents, and that --data-dir
+      names a directory on a mounted volume.
     cause: "the data directory cannot be listed: {reason}"
     references:
       - "etcd etcdmain/etcd.go"
@@ -589,6 +638,9 @@ signatures:
         kind: zap-msg
         in: "etcd 3.5.0 .. etcd 3.6.14"
         wrapper: true
+      - text: "error listing data dir: "
+        kind: any
+        in: "etcd 3.3.27 .. etcd 3.4.45"
 
   - id: env-unknown
     severity: info
@@ -632,6 +684,27 @@ signatures:
         # RKE2 keeps these files there.
         except_values: [config, name]
         in: "etcd 3.4.13 .. etcd 3.7.1"
+
+  - id: config-file
+    severity: fatal
+    rank: 18
+    origin: node
+    writers: etcd
+    title: "etcd cannot parse its configuration file"
+    meaning: >-
+      The file that --config-file names must be YAML, with a key for each flag.
+    remedy: >-
+      Correct the file that --config-file names, which must be YAML. A file of ETCD_NAME=VALUE lines
+      belongs in the unit's EnvironmentFile instead.
+    references:
+      - "etcd embed/config.go"
+    texts:
+      - text: "error unmarshaling JSON: "
+        kind: any
+        needs: ["verify flags", "verifying flags"]
+      - text: "error converting YAML to JSON: "
+        kind: any
+        needs: ["verify flags", "verifying flags"]
 
   - id: flags
     severity: fatal

@@ -206,6 +206,9 @@ signatures:
       - text: "invalid datadir; both member and proxy directories exist"
         kind: zap-msg
         in: "etcd 3.5.0 .. etcd 3.6.14"
+      - text: "invalid datadir. Both member and proxy directories exist."
+        kind: any
+        in: "etcd 3.3.27 .. etcd 3.4.45"
 
   - id: v2v3-members
     severity: fatal

@@ -408,6 +408,26 @@ signatures:
       - text: "Waiting for etcd spec"
         kind: plain
 
+  - id: chart-prestop
+    severity: error
+    rank: 53
+    origin: other
+    writers: any
+    title: "the pod's preStop hook failed, so its member is probably still listed"
+    meaning: >-
+      The hook of Bitnami's chart removes the member of a pod that stops. A member that stays listed
+      after a scale-down still counts toward the quorum.
+    remedy: >-
+      Compare the member list with the pods. If a scale-down deleted this pod, remove its member
+      before you scale down further.
+    command: { health: "--namespace NAMESPACE" }
+    references:
+      - "bitnami/containers etcd/prestop.sh"
+    texts:
+      - text: "/etcd/prestop.sh"
+        kind: plain
+        needs: ["failed", "exited with"]
+
   - id: chart-rejoin
     severity: error
     rank: 53
@@ -428,6 +448,7 @@ signatures:
         kind: plain
       - text: "bad member ID arg (strconv.ParseUint: parsing \"\": "
         kind: plain
+        except: ["prestop.sh"]
 
   - id: client-tls-file
     severity: warning
@@ -529,7 +550,8 @@ signatures:
     remedy: >-
       If this lasts, read the state and the events of the etcd service on that node.
     details: >-
-      We have not run this command.
+      One possible cause, which this line does not prove, is a node address that lies in the pod or
+      service range. We have not run this command.
     command: { shell: "talosctl --nodes NODE service etcd" }
     echo: true
     over_when: [ready, configured]

@@ -67,7 +67,7 @@ signatures:
     writers: etcd
     title: "the node is short of memory"
     meaning: >-
-      The kernel or a controller ends processes. etcd then waits for pages of its database, even if it is
+      The kernel evicts pages, or it or a controller ends processes. etcd then waits for pages of its database, even if it is
       not ended itself.
     remedy: >-
       Find what uses the memory of this node and limit it, or add memory.
@@ -82,6 +82,9 @@ signatures:
       - { text: "System OOM encountered" }
       - { text: "low on resource: memory" }
       - { text: "attempting to reclaim", needs: ["memory"] }
+      - { text: "Under memory pressure, flushing caches" }
+      # Open vSwitch counts the pages that it had to read back during one stall.
+      - { text: "|WARN|faults: ", except: [" 0 major", " 1 major", " 2 major", " 3 major", " 4 major", " 5 major", " 6 major", " 7 major", " 8 major", " 9 major"] }
     texts: []
 
   - id: security-policy

@@ -95,6 +95,17 @@ impl Catalogue {
                     && (has_no_other_evidence || took_at_least_a_second(hit))
             });
             hits.current.extend(relevant);
+            // People paste lines from both ends of a connection, which were logged at different times.
+            let explains = |id| {
+                hits.current
+                    .iter()
+                    .any(|(it, _)| it.explained_by.contains(id))
+            };
+            let reasons = hits.resolved.extract_if(.., |(signature, hit)| {
+                !hit.is_resolved && explains(&signature.id)
+            });
+            let reasons = Vec::from_iter(reasons);
+            hits.current.extend(reasons);
         }
         hits
     }

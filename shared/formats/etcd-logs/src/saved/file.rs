@@ -23,6 +23,7 @@ use super::layout::{Layout, find_next_record, is_continuation, strip_border, wid
 use super::node_events::NodeEvent;
 use super::segment::{Segment, join_by_member};
 use super::timeline::Timeline;
+use super::unit_status::UnitStatus;
 use crate::catalogue::{Candidate, Catalogue};
 use crate::error::{LogError, MAX_LINE_BYTES, MAX_MEMBERS};
 use crate::format::Header;
@@ -89,6 +90,7 @@ pub(super) fn read_file<'c>(
             records: RecordJoiner::default(),
             clues: Clues::default(),
             kills: Kills::default(),
+            status: UnitStatus::default(),
             mention: Mention::default(),
         },
         lines: 0,
@@ -332,6 +334,7 @@ struct Router<'c> {
     records: RecordJoiner,
     clues: Clues,
     kills: Kills,
+    status: UnitStatus,
     mention: Mention,
 }
 
@@ -377,7 +380,10 @@ impl Router<'_> {
     /// Ends the current section. Each gets its own timelines, because a restarted container has two in any order.
     fn begin_section(&mut self, next: Section) -> Result<(), LogError> {
         for kill in self.kills.finish() {
-            self.route_kill(kill)?;
+            self.route_delayed(kill)?;
+        }
+        if let Some(exit) = self.status.take("") {
+            self.route_delayed(exit)?;
         }
         // A dump begins with Kubernetes objects, before any header.
         let is_preamble = self.section == Section::Unknown && next != Section::Unknown;
@@ -393,6 +399,8 @@ impl Router<'_> {
                     matches!(self.section, Section::OtherEtcd(_));
                 match segment.scanner.stats.recognized_lines {
                     0 if is_fallback => {}
+                    // The label names another service, such as an application in Docker Compose.
+                    0 if !segment.label.is_empty() && !segment.label.contains("etcd") => {}
                     0 => self.unrecognized_lines += segment.scanner.stats.unrecognized_lines,
                     _ => members.push(segment),
                 }
@@ -476,10 +484,19 @@ impl Router<'_> {
                 }
             }
             self.consider_mention(line);
+            let may_match = !candidates.is_empty();
+            if line.meta.wrapper.is_none() && self.status.keep(line, self.line_number, may_match) {
+                return Ok(());
+            }
+        }
+        if line.meta.wrapper.is_some()
+            && let Some(exit) = self.status.take(&line.label)
+        {
+            self.route_delayed(exit)?;
         }
         self.read_clues(line, candidates);
         if let Some(kill) = self.kills.follow(line) {
-            self.route_kill(kill)?;
+            self.route_delayed(kill)?;
         }
         // If the kill was not the member's, it still counts as an event of the node.
         if !candidates.is_empty() && self.kills.keep_if_in_doubt(line, self.line_number) {
@@ -491,7 +508,7 @@ impl Router<'_> {
     }
 
     #[cold]
-    fn route_kill(&mut self, (line, number): Kill) -> Result<(), LogError> {
+    fn route_delayed(&mut self, (line, number): Kill) -> Result<(), LogError> {
         let current = std::mem::replace(&mut self.line_number, number);
         let result = self.add_to_timeline(&line, &self.catalogue.candidates(&line.text));
         self.line_number = current;

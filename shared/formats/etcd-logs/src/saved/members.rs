@@ -137,6 +137,7 @@ impl<'c> SavedLogs<'c> {
     pub fn diagnose(mut self) -> Result<Vec<MemberLog>, LogError> {
         let (mut members, events) = (Vec::new(), std::mem::take(&mut self.segments.node_events));
         let clues = std::mem::take(&mut self.segments.clues);
+        let has_member_log = self.has_member_log();
         for segment in join_by_member(self.segments.into_segments())? {
             let label = Some(segment.label.as_str()).filter(|label| !label.is_empty());
             let id = segment.scanner.member_id();
@@ -165,6 +166,14 @@ impl<'c> SavedLogs<'c> {
                 )),
                 _ => None,
             };
+            let has_problem =
+                diagnosis.cause.is_some() || scan.run.unmatched_error.is_some() || doubt.is_some();
+            let is_client = scan.stats.second_hand_lines == scan.stats.recognized_lines;
+            // A client that reports no problem is not a member whose state is unknown.
+            if has_member_log && is_client && !has_problem && diagnosis.verdict == Verdict::Unknown
+            {
+                continue;
+            }
             if let Some(text) = doubt {
                 diagnosis.verdict = diagnosis.verdict.max(Verdict::Unknown);
                 let command = if scan.stats.platform == Some(Platform::Talos) {

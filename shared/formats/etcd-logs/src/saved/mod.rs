@@ -19,6 +19,7 @@ mod node_events;
 mod section;
 mod segment;
 mod timeline;
+mod unit_status;
 
 pub use input::BlockFilter;
 pub use members::{LogFile, MemberLog, SavedLogs};

@@ -22,9 +22,15 @@ impl Segment<'_> {
     fn contains(&self, other: &Self) -> bool {
         let (stats, other_stats) = (&self.scanner.stats, &other.scanner.stats);
         let second = |time: Option<Timestamp>| time.map(Timestamp::as_second);
+        // A copy can be shorter than the time by which two consecutive parts may overlap.
+        let is_same_span = other_stats.first_time.is_some()
+            && (other_stats.first_time < stats.last_time
+                && other_stats.last_time <= stats.last_time
+                || stats.first_time == other_stats.first_time
+                    && stats.recognized_lines == other_stats.recognized_lines);
         // Two segments of the file that is being read never count as copies. Their `files` are still empty.
         !other.files.is_empty()
-            && self.scanner.overlaps(&other.scanner)
+            && (self.scanner.overlaps(&other.scanner) || is_same_span)
             && second(stats.first_time) <= second(other_stats.first_time)
             && second(stats.last_time) >= second(other_stats.last_time)
             && stats.recognized_lines >= other_stats.recognized_lines

@@ -5,6 +5,7 @@
 
 mod alarms;
 mod causes;
+mod details;
 mod evidence;
 mod excerpts;
 mod failures;
