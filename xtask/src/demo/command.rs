@@ -81,7 +81,7 @@ fn build() -> Result<(), ShownError> {
     let status = crate::cargo::cargo()
         // Selecting xtask too keeps the features of the libraries that were just compiled for it.
         .args(["build", "--quiet", "--profile=xtask"])
-        .args(["--no-default-features", "--package=xtask"])
+        .arg("--package=xtask")
         .args(["--package=kubectl-etcd-health", "--bin=kubectl-etcd_health"])
         .args([
             "--package=kubectl-etcd-replace",

@@ -126,7 +126,6 @@ impl RemoteMachine {
 }
 
 /// Reads the architecture from the ELF header of a program that runs on the node.
-#[cfg(feature = "inspector")]
 async fn binary_for(machine: &dyn Machine) -> Result<&'static [u8], String> {
     let header = machine
         .read_range("/proc/self/exe", 0, inspector::ELF_HEADER_BYTES)
@@ -134,9 +133,4 @@ async fn binary_for(machine: &dyn Machine) -> Result<&'static [u8], String> {
         .map_err(|error| error.to_string())?;
     Ok(inspector::binary_for_elf_header(&header)
         .ok_or("this build has no inspector for the node's architecture")?)
-}
-
-#[cfg(not(feature = "inspector"))]
-async fn binary_for(_: &dyn Machine) -> Result<&'static [u8], String> {
-    Err("this build has no inspector".to_owned())
 }
