@@ -10,7 +10,9 @@ spec:
   description: |
     Finds the etcd members of a cluster and reports what is wrong, why, and
     what to do. It does not modify etcd, and works when the API server is down.
-    It also checks saved logs, database files, snapshots and data directories.
+    It checks whether a node can be rebooted (preflight), shows what fills etcd
+    (top), and reads saved logs, database files and backups. To repair a
+    cluster, restore a backup or undelete objects, install etcd-replace.
   caveats: |
     Completion (kubectl 1.26 or newer):
       kubectl etcd-health completion install

@@ -6,12 +6,13 @@ metadata:
 spec:
   version: {{version}}
 {{homepage}}
-  shortDescription: Repair an etcd cluster safely
+  shortDescription: Repair etcd, restore backups, undelete objects
   description: |
-    Replaces or removes an etcd member, recovers a lost quorum, or clears a
-    full database. It shows the plan, refuses changes that it finds unsafe
-    and keeps the old data. It takes a verified snapshot before it removes a
-    member. An interrupted run can be resumed.
+    Repairs a broken etcd member, a lost quorum or a full database. It also
+    saves and restores backups, and undeletes objects without a rollback. It
+    shows the plan, refuses changes that it finds unsafe and keeps the old
+    data. An interrupted run can be resumed. To check a node before a reboot
+    (preflight), or see what fills etcd (top), install etcd-health.
   caveats: |
     Completion (kubectl 1.26 or newer):
       kubectl etcd-replace completion install

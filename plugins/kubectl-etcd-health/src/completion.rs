@@ -5,14 +5,18 @@
 use std::ffi::OsString;
 
 use clap::Command;
-use clap_complete::ArgValueCandidates;
+use clap_complete::{ArgValueCandidates, CompletionCandidate};
 use cli::completion::{attach, flag_value};
 use cluster::completion::{access_flags, ids, members};
+use diagnosis::upgrade::UpgradeTarget;
 
 /// Adds value completers to the command tree. `words` is the command line typed so far.
 pub fn with_completers(tree: Command, words: &[OsString]) -> Command {
     attach(tree, &|id| match id {
         "id" => Some(ArgValueCandidates::new(ids)),
+        "upgrade_to" => Some(ArgValueCandidates::new(|| {
+            Vec::from(UpgradeTarget::NAMES.map(CompletionCandidate::new))
+        })),
         "node" => {
             let (kubeconfig, context) = (
                 flag_value(words, "--kubeconfig").map(std::path::PathBuf::from),

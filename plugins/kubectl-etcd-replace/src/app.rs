@@ -35,7 +35,7 @@ pub const NAMES: ProgramNames = PLUGINS[1];
 
 const HELP: cli::Help = cli::Help {
     program: NAMES.plugin,
-    flags: "quota source snapshot salvage destroyed confirm pull lost-quorum keep from all encryption-config ssh context docker-host dry-run yes output",
+    flags: "quota source snapshot overwrite from-other-cluster salvage destroyed confirm pull lost-quorum keep from all encryption-config ssh context docker-host dry-run yes output",
     tasks: cli::REPLACE_TASKS,
 };
 

@@ -50,10 +50,11 @@ fn undelete_candidates(options: &KubeOptions, id: &str, words: &[OsString]) -> O
     }
     let namespace = flag_value(words, "--namespace").or_else(|| flag_value(words, "-n"));
     let from = flag_value(words, "--from").map(PathBuf::from);
+    let [previous, typed] = words.last_chunk()?;
     run_with_timeout(object_candidates(
         options,
         namespace.as_deref(),
         from.as_deref(),
-        words.last()?.to_str()?,
+        [previous.to_str()?, typed.to_str()?],
     ))
 }

@@ -48,7 +48,7 @@ fn refusals() -> String {
     );
     for kind in planner::RefusalId::ALL {
         let flag = kind
-            .override_flag()
+            .lifted_by()
             .map_or("none".to_owned(), |flag| format!("`{flag}`"));
         let _ = writeln!(
             text,

@@ -44,7 +44,7 @@ pub enum Command {
     Restart(restart::RestartArgs),
     /// Stop a member that endangers the cluster or keeps crashing
     Stop(stop::StopArgs),
-    /// Restore a cluster that has lost its quorum
+    /// Restore a backup, or a cluster that has lost its quorum
     Recover(recover::RecoverArgs),
     /// Rebuild a snapshot from damaged data directories, offline
     Salvage(salvage::SalvageArgs),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `recover`: restores a cluster that has lost its quorum.
+//! `recover`: restores a backup, or a cluster that has lost its quorum.
 
 use std::path::PathBuf;
 
@@ -18,12 +18,12 @@ const EXAMPLES: &str = "\
 Examples:
   # Read every member's files and show the plan, without changing etcd
   kubectl etcd-replace recover --dry-run --ssh ubuntu@10.0.0.1
+  # Restore a backup
+  kubectl etcd-replace recover --ssh ubuntu@10.0.0.1 --snapshot backup.db
   # Recover after two of three machines were destroyed
   kubectl etcd-replace recover --ssh ubuntu@cp1 --destroyed cp2 --destroyed cp3
   # Rebuild a corrupt database when there is no healthy member and no backup
   kubectl etcd-replace recover --salvage --ssh ubuntu@10.0.0.1
-  # Restore a backup
-  kubectl etcd-replace recover --ssh ubuntu@10.0.0.1 --snapshot backup.db
 
   # Restore a backup over a cluster that still works
   kubectl etcd-replace recover --ssh ubuntu@10.0.0.1 --snapshot backup.db --overwrite
@@ -72,7 +72,9 @@ pub struct RecoverArgs {
     /// Continue although a member has newer data than the source, or a salvage is incomplete
     #[arg(long)]
     pub accept_data_loss: bool,
-    /// Replace the data of a cluster that still works with --snapshot or --source, and accept the loss of what the plan shows and of any later writes
+    /// Give up the data of a cluster that still works
+    ///
+    /// It is replaced with --snapshot or --source. This accepts the loss of what the plan shows and of any later writes.
     #[arg(long, requires = "data")]
     pub overwrite: bool,
     /// Restore a --snapshot of another cluster, and give up this cluster's data as --overwrite does

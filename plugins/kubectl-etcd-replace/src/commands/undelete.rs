@@ -130,8 +130,18 @@ pub async fn run(args: &UndeleteArgs, printer: Printer) -> Result<u8, ShownError
         run.environment(printer.fitting_lines())?,
         request,
     ))
-    .await?;
+    .await
+    .map_err(with_api_hint)?;
     command::start(&mut undeletion, args.mode.mode()).await
+}
+
+fn with_api_hint(error: ShownError) -> ShownError {
+    match error.id() {
+        Some("api-unreachable" | "api-without-etcd") => error.with_hint(
+            "objects are created through the API server. Find out why it fails with `kubectl etcd-health --ssh USER@NODE`",
+        ),
+        _ => error,
+    }
 }
 
 #[cfg(unix)]

@@ -11,6 +11,7 @@ use etcd_logs::Catalogue;
 use planner::RefusalId;
 
 use crate::blockers::quorum::RESTORE_STEPS;
+use crate::other_ids::{OTHER_IDS, OtherId};
 use crate::rules::{self, Rule};
 
 pub fn explain(id: &str) -> Result<String, ShownError> {
@@ -23,7 +24,13 @@ pub fn explain(id: &str) -> Result<String, ShownError> {
         .map(rule_text)
         .or(etcd_logs::explain(signatures()?, id));
     let refusal = RefusalId::ALL.iter().find(|known| known.as_str() == id);
-    let parts = [finding, refusal.map(refusal_text), alarm.map(rule_text)];
+    let other = OTHER_IDS.iter().find(|it| it.id == id).map(other_text);
+    let parts = [
+        finding,
+        refusal.map(refusal_text),
+        alarm.map(rule_text),
+        other,
+    ];
     let parts = Vec::from_iter(parts.into_iter().flatten());
     if !parts.is_empty() {
         return Ok(parts.join("\n"));
@@ -54,6 +61,9 @@ pub fn explain_list() -> Result<String, ShownError> {
             .iter()
             .map(|id| ["", id.as_str(), id.title()]),
     );
+    out.push_str("\nUpgrade checks, and clusters that cannot be checked:\n");
+    let others = OTHER_IDS.iter().map(|it| ["", it.id, it.title]);
+    out += &draw(&[Left(0), Left(26), Left(0)], 2, others);
     out.push_str("\nLog signatures:\n");
     out.push_str(&etcd_logs::explain_list(signatures()?));
     Ok(out)
@@ -63,6 +73,7 @@ pub fn explain_list() -> Result<String, ShownError> {
 pub fn all_ids() -> Result<Vec<String>, ShownError> {
     let mut ids: BTreeSet<&str> = rules::catalogue().map(|(_, rule)| rule.id).collect();
     ids.extend(RefusalId::ALL.iter().map(|id| id.as_str()));
+    ids.extend(OTHER_IDS.iter().map(|it| it.id));
     ids.extend(signatures()?.signatures().iter().map(|s| s.id.as_str()));
     Ok(ids.into_iter().map(str::to_owned).collect())
 }
@@ -73,8 +84,12 @@ fn signatures() -> Result<&'static Catalogue, ShownError> {
     })
 }
 
+fn other_text(OtherId { id, title, remedy }: &OtherId) -> String {
+    format!("{id}: {title}\n\nWhat to do\n  {remedy}\n")
+}
+
 fn refusal_text(id: &RefusalId) -> String {
-    let (title, why, flag) = (id.title(), id.why(), id.override_flag().unwrap_or("None."));
+    let (title, why, flag) = (id.title(), id.why(), id.lifted_by().unwrap_or("None."));
     let mut text = format!(
         "{id}: {title}\nrefusal of kubectl etcd-replace\n\nWhy\n  {why}\n\nOverride\n  {flag}\n"
     );
@@ -126,6 +141,24 @@ mod tests {
             let text = explain(&id).unwrap_or_else(|error| panic!("{error}"));
             assert!(text.starts_with(&id), "{id}: {text}");
             assert!(list.contains(&id), "{id} is not listed");
+        }
+    }
+
+    #[test]
+    fn the_ids_in_the_tables_of_the_manual_are_explained() {
+        let commands = include_str!("../../../../docs/reference/commands.md");
+        let monitoring = include_str!("../../../../docs/reference/monitoring.md");
+        for (page, header) in [
+            (commands, "| ID | Check |"),
+            (monitoring, "| Id | Meaning |"),
+        ] {
+            let (_, table) = page.split_once(header).unwrap();
+            for row in table.lines().skip(2).take_while(|it| !it.is_empty()) {
+                let cell = row.split('|').nth(1).unwrap();
+                for id in cell.split('`').skip(1).step_by(2) {
+                    assert!(explain(id).is_ok(), "{id}");
+                }
+            }
         }
     }
 

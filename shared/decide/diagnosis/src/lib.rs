@@ -14,6 +14,7 @@ pub mod defrag;
 pub mod distributions;
 pub mod explain;
 mod leadership;
+mod other_ids;
 pub mod preflight;
 pub mod procedures;
 pub mod quota;

@@ -26,6 +26,10 @@ pub struct UpgradeTarget {
     minimum: Version,
 }
 
+impl UpgradeTarget {
+    pub const NAMES: [&str; 2] = ["3.6", "3.7"];
+}
+
 impl FromStr for UpgradeTarget {
     type Err = &'static str;
 

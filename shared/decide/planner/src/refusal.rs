@@ -33,6 +33,16 @@ pub struct Refusal {
 }
 
 impl RefusalId {
+    /// The flag that lifts the refusal, for the manual. Some flags do so only where the refusal names them.
+    pub fn lifted_by(self) -> Option<&'static str> {
+        match self {
+            Self::HasQuorum => Some("--overwrite"),
+            Self::NewerDataExists => Some("--accept-data-loss"),
+            Self::BackupDoesNotFit | Self::CannotStart => Some("--even-if-would-fail"),
+            _ => self.override_flag(),
+        }
+    }
+
     /// Whether the refusal ends once the other steps of a plan have repaired or stopped members.
     pub fn awaits_other_steps(self) -> bool {
         matches!(

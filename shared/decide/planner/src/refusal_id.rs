@@ -290,7 +290,7 @@ refusals! {
         "The recovery would fail after it has stopped the members. Without a revision bump, clients would keep stale caches.";
     BackupDoesNotFit "backup-does-not-fit":
         "the cluster could not use the backup",
-        "Its API servers would fail after the restore, or etcd would reject writes.";
+        "Its API servers would fail after the restore, or etcd would reject writes. A wrong token of RKE2 or k3s cannot be overridden.";
     NoAccess "no-access":
         "the member's node cannot be reached with the given access",
         "A replacement stops etcd and moves its data, which needs ssh, a Docker engine or a helper pod.";
@@ -326,7 +326,7 @@ refusals! {
         "A member serves nothing while it is defragmented or restarted, so the cluster could lose its quorum. Only a leader that responds can hand over its role.";
     CannotStart "cannot-start":
         "the member could not start on its node",
-        "Its definition, supervisor, runtime, program or data disk is not usable. An operation would stop or remove the member and then fail, or would write data that the next mount hides. If only a line of a log shows the fault, `--even-if-would-fail` overrides this.";
+        "Its definition, supervisor, runtime, program or data disk is not usable. An operation would stop or remove the member and then fail, or would write data that the next mount hides. The override applies only if nothing but a line of a log shows the fault.";
     StartUnsafe "start-unsafe":
         "the member must not be started with its data or settings",
         "A member that was wiped, restored or forced can stop the others, or serve different data.";

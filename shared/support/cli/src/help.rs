@@ -4,8 +4,6 @@
 
 use std::ffi::OsString;
 
-use base::error::ShownError;
-use base::plugin::Plugin;
 use base::wrap::TextWidth;
 use clap::{Arg, Command};
 
@@ -49,28 +47,6 @@ pub const REPLACE_TASKS: Tasks = &[
 ];
 
 impl Help {
-    /// The error for a subcommand that was given to the wrong one of the two kubectl plugins.
-    pub(crate) fn command_of_other_plugin(
-        &self,
-        command: &Command,
-        argv: &[OsString],
-    ) -> Option<ShownError> {
-        let (other, tasks) = match self.program {
-            name if name == Plugin::Health.name() => (Plugin::Replace, REPLACE_TASKS),
-            name if name == Plugin::Replace.name() => (Plugin::Health, HEALTH_TASKS),
-            _ => return None,
-        };
-        let word = argv
-            .get(1)?
-            .to_str()
-            .filter(|word| command.find_subcommand(word).is_none())?;
-        tasks
-            .iter()
-            .find(|(_, commands)| commands.contains(&word))?;
-        let error = ShownError::usage(format!("`{word}` is a command of `{}`", other.name()));
-        Some(error.with_hint(format!("run `{}`", other.line(word))))
-    }
-
     pub(crate) fn apply(&self, command: Command, name: &str, argv: &[OsString]) -> Command {
         let command = self
             .rename_examples(command, name)
@@ -122,6 +98,9 @@ impl Help {
             .get_positionals()
             .chain(self.flags.split(' ').filter_map(find));
         let mut options = Style::Heading.paint("Options:") + "\n";
+        // Elsewhere, this flag selects an application's etcd, which few users have.
+        let namespace = find("namespace").filter(|_| command.get_name() == "undelete");
+        let usual = usual.chain(namespace);
         options.extend(usual.filter(|flag| !flag.is_hide_set()).map(option));
         options += &row("-v", 24, "Log requests, commands and decisions to stderr");
         options += &row("--help", 24, "Show the full help");

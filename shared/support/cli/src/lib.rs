@@ -7,6 +7,7 @@ pub mod completion;
 mod help;
 pub mod invocation;
 mod main_thread;
+mod misplaced;
 pub mod output;
 mod panics;
 mod parse;

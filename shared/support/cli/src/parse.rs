@@ -7,7 +7,7 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use crate::output::Printer;
-use crate::{Help, verbose};
+use crate::{Help, misplaced, verbose};
 
 /// Parses `argv` for the program that was invoked as `name`, and starts the log if `-v` is given. After
 /// printing the help, the version or a usage error, it returns the exit code as the error.
@@ -16,7 +16,7 @@ pub fn parse<T: clap::Parser>(argv: Vec<OsString>, name: &str, help: &Help) -> R
     let argv = verbose::normalize(&command, argv);
     let mut matches = command.try_get_matches_from_mut(&argv);
     if matches.as_ref().is_err_and(clap::Error::use_stderr) {
-        if let Some(error) = help.command_of_other_plugin(&command, &argv) {
+        if let Some(error) = misplaced::pointer(help, &command, &argv) {
             Printer::new(/* quiet */ false, /* plain */ false).error(&error);
             return Err(2);
         }
@@ -147,22 +147,5 @@ mod tests {
         ] {
             assert_eq!(corrected(&command(), words(typed)), words(expected));
         }
-    }
-
-    #[test]
-    fn a_command_of_the_other_plugin_is_pointed_out() {
-        let help = Help {
-            program: "kubectl etcd-health",
-            flags: "",
-            tasks: crate::HEALTH_TASKS,
-        };
-        let error = |line| help.command_of_other_plugin(&command(), &words(line));
-        assert!(
-            error("x defrag")
-                .unwrap()
-                .to_string()
-                .contains("kubectl etcd-replace defrag")
-        );
-        assert!(error("x top").is_none() && error("x typo").is_none());
     }
 }

@@ -15,21 +15,21 @@ const MAX_FILE_BYTES: u64 = 200 << 20;
 const SAMPLES: i64 = 8;
 
 /// Completes `typed` to `TYPE/`, and then to the names in the local file `from`, or to those deleted lately.
+/// If the `previous` word is a type, as in `undelete cm NAME`, it completes a name alone.
 pub async fn object_candidates(
     options: &KubeOptions,
     namespace: Option<&str>,
     from: Option<&Path>,
-    typed: &str,
+    [previous, typed]: [&str; 2],
 ) -> Option<Vec<String>> {
     let (api, kinds) = connect(options).await?;
-    let Some((word, _)) = typed.split_once('/') else {
-        return Some(
-            kinds
-                .all
-                .iter()
-                .map(|it| format!("{}/", it.resource))
-                .collect(),
-        );
+    let (word, prefix) = match typed.split_once('/') {
+        Some((word, _)) => (word, format!("{word}/")),
+        None if kinds.named(previous).is_some() => (previous, String::new()),
+        None => {
+            let types = kinds.all.iter();
+            return Some(types.map(|it| format!("{}/", it.resource)).collect());
+        }
     };
     let collection = kinds.named(word)?.collection(
         Some(namespace.unwrap_or(api.target.client.default_namespace())),
@@ -72,7 +72,7 @@ pub async fn object_candidates(
     keys.retain(|it| it.resource == collection.resource && it.namespace == collection.namespace);
     Some(
         keys.difference(&keys_at(None).await)
-            .map(|it| format!("{word}/{}", it.name))
+            .map(|it| format!("{prefix}{}", it.name))
             .collect(),
     )
 }

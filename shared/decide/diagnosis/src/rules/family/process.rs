@@ -119,7 +119,7 @@ const DISPLACED: Rule = Rule {
               the data directory, without the writes that it has acknowledged.",
     need: Need::NodeRepair,
     remedy: "Do not restart it. Save a snapshot, and then replace one member at a time.",
-    reference: "docs/reference/maintenance.md",
+    reference: "docs/reference/start-chain.md",
 };
 pub(crate) const COPIED: Rule = Rule {
     id: "data-of-other-member",
