@@ -41,6 +41,9 @@ pub struct StoredRaftState {
     /// Whether both meta pages of the database are invalid. Other damage is not detected.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_database_damaged: bool,
+    /// Whether the node reported that the database file does not exist.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_database_missing: bool,
     /// Whether the log has the last entry that the database applied, if the end of the log shows that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_reaches_database: Option<bool>,

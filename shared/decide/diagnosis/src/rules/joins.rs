@@ -125,7 +125,14 @@ impl ClusterView<'_> {
                 "etcd is installed there without data, and it is not in the member list",
             );
         }
-        if peers != InitialPeers::SomeAreMembers && self.has_stored_a_listed_peer(member) {
+        // A restore on a removed member's node gives its data another cluster id.
+        let is_restored = member
+            .storage()
+            .and_then(|it| it.raft.as_ref())
+            .is_some_and(|it| it.log == model::LogContent::New);
+        if (peers != InitialPeers::SomeAreMembers || is_restored)
+            && self.has_stored_a_listed_peer(member)
+        {
             return Some(
                 "its data lists members of this cluster, but it is not in the member list",
             );

@@ -334,6 +334,8 @@ impl MemberView<'_> {
         let raft = storage.raft.as_ref()?;
         let fact = if raft.is_database_damaged {
             "has a database without a valid meta page"
+        } else if raft.is_database_missing && !is_intact {
+            "has a write-ahead log but no database"
         } else if raft.log_reaches_database == Some(false) && !is_intact {
             "has a write-ahead log that ends before its database"
         } else {

@@ -607,16 +607,16 @@ signatures:
     references:
       - "errno(3)"
     texts:
-      - { text: " {path:word}: {error=is a directory}", kind: os, fatal_only: true, except: ["list data directory"] }
-      - { text: " {path:word}: {error=not a directory}", kind: os, fatal_only: true, except: ["list data directory"] }
-      - { text: " {path:word}: {error=file exists}", kind: os, fatal_only: true, except: ["list data directory"] }
-      - { text: " {path:word}: {error=directory not empty}", kind: os, fatal_only: true, except: ["list data directory"] }
-      - { text: " {path:word}: {error=too many levels of symbolic links}", kind: os, fatal_only: true, except: ["list data directory"] }
-      - { text: " {path:word}: {error=file name too long}", kind: os, fatal_only: true, except: ["list data directory"] }
-      - { text: " {path:word}: {error=file too large}", kind: os, fatal_only: true, except: ["list data directory"] }
-      - { text: " {path:word}: {error=disk quota exceeded}", kind: os, fatal_only: true, except: ["list data directory"] }
-      - { text: " {path:word}: {error=device or resource busy}", kind: os, fatal_only: true, except: ["list data directory"] }
-      - { text: " {path:word}: {error=transport endpoint is not connected}", kind: os, fatal_only: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=is a directory}", kind: os, detail: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=not a directory}", kind: os, detail: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=file exists}", kind: os, detail: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=directory not empty}", kind: os, detail: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=too many levels of symbolic links}", kind: os, detail: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=file name too long}", kind: os, detail: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=file too large}", kind: os, detail: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=disk quota exceeded}", kind: os, detail: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=device or resource busy}", kind: os, detail: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=transport endpoint is not connected}", kind: os, detail: true, except: ["list data directory"] }
 
   - id: data-dir-unusable
     severity: fatal

@@ -122,6 +122,10 @@ impl Scanner<'_> {
                 }),
             }
         }
+        if !record.header.is_fatal() && !matches.iter().any(|it| it.is_generic) {
+            let signatures = self.catalogue.signatures();
+            matches.retain(|it| !signatures[it.signature_index].texts[it.text_index].is_detail);
+        }
         if !matches.is_empty() && !self.is_evidence(line, record, matches) {
             matches.clear();
             facts.has_problem_that_ends_etcd = false;

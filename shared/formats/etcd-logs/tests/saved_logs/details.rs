@@ -45,6 +45,25 @@ fn the_error_inside_a_general_message_is_the_cause() {
 }
 
 #[test]
+fn such_an_error_needs_no_level_but_a_message_that_shows_a_failure() {
+    let error = "open /data/member/wal/1.tmp: is a directory";
+    let log = journal("etcd", "etcd Version: 3.3.25")
+        + &journal(
+            "etcd",
+            &format!("raft save state and entries error: {error}"),
+        );
+    assert_eq!(cause(&diagnose(log)), "path-unusable");
+    let survived = zap(
+        2,
+        "warn",
+        "skipped a file",
+        &format!(r#","error":"{error}""#),
+    );
+    let log = start(0, "n1", "3.5.16") + &ready(1) + &survived;
+    assert_eq!(cause(&diagnose(log)), "");
+}
+
+#[test]
 fn a_start_failure_without_an_error_text_names_the_usual_cause() {
     let log = journal("etcd", "etcd Version: 3.3.25")
         + &journal("etcd", "error listing data dir: /data/etcd")

@@ -156,13 +156,15 @@ impl Recovery {
 
     /// Starts the members of the new cluster that have stopped since they joined it, such as after a reboot. Nothing
     /// else may start them until the recovery is finished, and it cannot go on without their quorum.
-    async fn start_stopped_members(&mut self) -> Result<(), Failure> {
+    /// The member at `joining` may already vote, although its join is unfinished.
+    async fn start_stopped_members(&mut self, joining: Option<usize>) -> Result<(), Failure> {
         if self.resumed_in.is_none() {
             return Ok(());
         }
         self.refresh_nodes().await?;
         for (position, member) in self.members.iter().enumerate() {
-            if let Some(node) = member.node.as_ref().filter(|_| member.record.has_joined)
+            if let Some(node) = &member.node
+                && (member.record.has_joined || joining == Some(position))
                 && node.view.runtime == RuntimeState::Stopped
                 && self.has_new_data(node)
             {
@@ -174,7 +176,6 @@ impl Recovery {
 
     /// Adds one member to the new cluster, with the steps of a replacement.
     pub(crate) async fn join(&mut self, position: usize) -> Result<(), Failure> {
-        self.start_stopped_members().await?;
         let mut options = self.context.options.clone();
         // Keep the snapshot directory, whose default would change with `runs_dir`.
         options.choices.snapshot_dir = Some(options.snapshot_dir());
@@ -186,6 +187,9 @@ impl Recovery {
             options.choices.overridden.push(RefusalId::MoreDataThanHere);
         }
         let earlier_run = load_runs(&options.runs_dir)?.pop();
+        let is_begun = earlier_run.as_ref().is_some_and(Run::is_unfinished);
+        self.start_stopped_members(is_begun.then_some(position))
+            .await?;
         // Each join has its own journal. Skip a join that finished before an interruption.
         if earlier_run.as_ref().is_none_or(Run::is_unfinished) {
             self.context.run_mut().snapshot = Some(self.record.recovered_data()?.snapshot.clone());

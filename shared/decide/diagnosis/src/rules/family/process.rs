@@ -595,12 +595,28 @@ fn unlisted_process(
         NON_MEMBER
             .finding(member.subject(), cause)
             .with_remedy(remedy)
+    } else if !member.observed.answered() && has_listed_peer(view, process) {
+        let cause =
+            "it does not respond, and its settings name members of this cluster as its peers";
+        NON_MEMBER
+            .finding(member.subject(), cause)
+            .with_remedy(
+                "Stop it, and keep its data. The next check shows whether it can join again.",
+            )
+            .with_commands(view.stop_command(member))
     } else {
         let cause = "it belongs to a removed member or to another cluster";
         NON_MEMBER.finding(member.subject(), cause)
     };
     let finding = finding.with_evidence(evidence_source(process), state_text(process));
     Some(finding.with_command(view.commands().inspect_command(process)))
+}
+
+fn has_listed_peer(view: &ClusterView<'_>, process: &ProcessObservation) -> bool {
+    let setting = process.config.get("initial-cluster").unwrap_or_default();
+    let peers = crate::rules::parse_initial_cluster(setting);
+    view.listed()
+        .any(|(entry, _)| peers.values().any(|urls| *urls == entry.peer_urls))
 }
 
 /// Names the process as a source of evidence, such as "container etcd on ssh://…".

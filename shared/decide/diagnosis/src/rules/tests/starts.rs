@@ -20,6 +20,7 @@ pub(super) fn with_files(change: Change) -> Observation {
         cluster: observation.cluster_id.unwrap(),
     };
     let mut raft = StoredRaftState {
+        is_database_missing: false,
         confirmed_by: None,
         members: Vec::new(),
         log: LogContent::Used,

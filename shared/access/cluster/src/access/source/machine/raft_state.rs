@@ -28,19 +28,21 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
         return Some(StoredRaftState::default());
     };
     let segment = format!("{wal_dir}/{name}");
-    let database = format!("{}/member/snap/db", storage.data_dir);
-    let (tail, database) = match on_node(machine, &["raft", &segment, &database]).await {
+    let path = format!("{}/member/snap/db", storage.data_dir);
+    let (tail, database) = match on_node(machine, &["raft", &segment, &path]).await {
         Some(states) => states,
         None => {
             let segment_bytes = machine.metadata(&segment).await.ok()?.size_bytes;
             let read_segment = |offset, bytes| read_range(machine, &segment, offset, bytes);
-            let read_database = |offset, bytes| read_range(machine, &database, offset, bytes);
+            let read_database = |offset, bytes| read_range(machine, &path, offset, bytes);
             let database = read_database_state(read_database).await;
             let tail = WalTail::read(segment_bytes, read_segment).await;
             (tail.map(|it| it.settled(database.as_ref())), database)
         }
     };
     let tail: WalTail = tail?;
+    let is_database_missing = database.is_none()
+        && matches!(machine.metadata(&path).await, Err(error) if error.kind() == ErrorKind::NotFound);
     // If a forced start was interrupted, its removals are only in the log.
     let mut removed_members = Vec::from_iter(tail.removed_members.iter().copied().map(MemberId));
     let (mut members, mut database_bytes, mut has_nospace_alarm) = (Vec::new(), None, false);
@@ -76,6 +78,7 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
         removed_members,
         is_database_read: matches!(database, Some(DatabaseState::Readable { .. })),
         is_database_damaged: database == Some(DatabaseState::Damaged),
+        is_database_missing,
         log_reaches_database: tail.reaches_database,
         database_bytes,
         has_nospace_alarm,
