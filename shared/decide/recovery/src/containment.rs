@@ -366,7 +366,9 @@ fn find_sign(
         || log.has_later_commit
         || overlap.log_contradicts_database
         || member.is_database_ahead_of_log() && member.log == Condition::Whole
-        || !log_covers_database && overlap.stored.moved + mismatches(overlap.replayed) > 0
+        // One of the databases has not followed the log, and even a shared log does not show which.
+        || overlap.stored.moved > 0
+        || !log_covers_database && mismatches(overlap.replayed) > 0
         // Whoever elected a leader without these entries must have lost them.
         || circumstances.two_are_a_quorum && log.replicated_writes > 0;
     let signs = [

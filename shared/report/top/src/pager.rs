@@ -4,9 +4,8 @@
 //!
 //! etcd limits a response by keys and not by bytes, so the limit follows the sizes seen so far. etcd also
 //! visits every key of a range in its index, whatever the limit. Open ranges would therefore take quadratic
-//! time and delay writes, so the end of each range is extrapolated from the previous pages.
-
-use crate::keys::truncate_key;
+//! time and delay writes, so each range ends a small step after its start. The step grows while ranges are
+//! sparse, and begins again at 1 whenever it moves to an earlier byte, where it covers many more keys.
 
 /// The number of keys to request while their sizes are unknown. At 1.5 MiB each, they take 48 MiB.
 const INITIAL_LIMIT: u64 = 32;
@@ -25,6 +24,9 @@ type RangeEnd = Option<Vec<u8>>;
 pub struct PageLimits {
     pub keys: u64,
     pub bytes: u64,
+    /// How much wider a range is than a sparse one before it. A higher factor needs fewer requests, but more
+    /// often meets a large directory, which delays the member's writes.
+    pub widening: u8,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,9 +41,8 @@ pub struct Pager {
     limits: PageLimits,
     is_small_database: bool,
     next: Option<Page>,
-    page_first_keys: Vec<Vec<u8>>,
-    /// How many recent pages the next range's width is estimated from. It grows while ranges are too narrow.
-    pages_back: usize,
+    /// By how much the last byte of the next range's start is raised to give its end.
+    step: u8,
     /// The unread keys. The response to an open range gives their number.
     keys_left: u64,
 }
@@ -64,8 +65,7 @@ impl Pager {
             limits,
             is_small_database,
             next,
-            page_first_keys: Vec::new(),
-            pages_back: 1,
+            step: 1,
             keys_left: 0,
         }
     }
@@ -93,13 +93,10 @@ impl Pager {
             self.keys_left = keys_in_range;
         }
         self.keys_left = self.keys_left.saturating_sub(count);
-        if let Some((first_key, _)) = keys.first() {
-            self.page_first_keys.push(truncate_key(first_key).to_vec());
-        }
         let has_more_in_range = count > 0 && keys_in_range > count;
         let mut next = match page.end {
             end if has_more_in_range => self.rest_of_range(keys, keys_in_range, end),
-            Some(end) => self.following_range(end),
+            Some(end) => self.following_range(end, count),
             // An open range is exhausted, so all keys are read.
             None => return,
         };
@@ -125,24 +122,28 @@ impl Pager {
 
     /// Continues a range of `in_range` keys after the returned `keys`, which must not be empty.
     fn rest_of_range(&mut self, keys: &[(&[u8], u64)], in_range: u64, mut end: RangeEnd) -> Page {
-        self.pages_back = 1;
+        self.step = 1;
         let (last_key, _) = keys[keys.len() - 1];
         // Appending a zero byte gives the first possible key after `last_key`.
         let start = [last_key, &[0][..]].concat();
         if in_range > FEW_KEYS {
             // End the range about four pages ahead: 16 times the span of this page's last quarter.
             let (last_quarter_start, _) = keys[(keys.len() - 1) * 3 / 4];
-            end = nearer_end(end, extrapolate_end(last_quarter_start, &start, 16));
+            end = nearer_end(end, extrapolate_end(last_quarter_start, &start));
         }
         let limit = self.limits.keys;
         Page { start, end, limit }
     }
 
-    /// Begins a wider range at `start`, where an exhausted one ended.
-    fn following_range(&mut self, start: Vec<u8>) -> Page {
-        self.pages_back = self.pages_back.saturating_mul(2);
-        let earlier = self.page_first_keys.iter().nth_back(self.pages_back - 1);
-        let end = earlier.and_then(|key| extrapolate_end(key, &start, /* factor */ 1));
+    /// Begins a range at `start`, where one ended whose last page had `count` keys.
+    fn following_range(&mut self, start: Vec<u8>, count: u64) -> Page {
+        let last = start.len().saturating_sub(1);
+        let end = raise(&start, last, self.step);
+        if end.as_ref().is_none_or(|end| end.len() < start.len()) {
+            self.step = 1;
+        } else if count < self.limits.keys / 2 {
+            self.step = self.step.saturating_mul(self.limits.widening);
+        }
         let limit = self.limits.keys;
         Page { start, end, limit }
     }
@@ -158,22 +159,24 @@ fn expected_bytes_per_key(keys: &[(&[u8], u64)]) -> u64 {
     last_bytes.max(mean_bytes).max(1)
 }
 
-/// Returns a range end about `factor` times as far after `start` as `start` is after `earlier`.
-/// For example, `pod-a7` and `pod-d2` are three letters apart, which is rounded up to give `pod-h`.
-/// Returns `None` if no suitable byte of `start` can be raised.
-fn extrapolate_end(earlier: &[u8], start: &[u8], factor: u8) -> Option<Vec<u8>> {
+/// Returns a range end about 16 times as far after `start` as `start` is after `earlier`.
+fn extrapolate_end(earlier: &[u8], start: &[u8]) -> RangeEnd {
     let pairs = earlier.iter().zip(start);
-    let common_prefix_bytes = pairs.take_while(|(a, b)| a == b).count();
+    let index = pairs.take_while(|(a, b)| a == b).count();
+    let [from, to] = [earlier, start].map(|key| key.get(index).copied().unwrap_or(0));
+    let step = to.saturating_sub(from).saturating_mul(16);
+    raise(start, index, step.saturating_add(1))
+}
+
+/// Cuts `key` after `index` and raises that byte by `step`. If it is already the highest, an earlier byte is
+/// raised by 1. Returns `None` if there is none.
+fn raise(key: &[u8], index: usize, step: u8) -> RangeEnd {
     // Keep a UTF-8 key valid by using only ASCII, because it may become an argument of etcdctl.
-    let is_utf8 = str::from_utf8(start).is_ok();
+    let is_utf8 = str::from_utf8(key).is_ok();
     let highest = if is_utf8 { 0x7f } else { 0xff };
-    let index = start
-        .iter()
-        .take(common_prefix_bytes + 1)
-        .rposition(|byte| *byte < highest)?;
-    let step = start[index].saturating_sub(earlier.get(index).copied().unwrap_or(0));
-    let byte = (start[index] + 1)
-        .saturating_add(step.saturating_mul(factor))
-        .min(highest);
-    Some([&start[..index], &[byte]].concat())
+    let mut bytes = key.iter().take(index + 1);
+    let raised = bytes.rposition(|byte| *byte < highest)?;
+    let step = if raised == index { step } else { 1 };
+    let byte = key[raised].saturating_add(step).min(highest);
+    Some([&key[..raised], &[byte]].concat())
 }

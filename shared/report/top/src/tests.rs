@@ -155,6 +155,7 @@ fn simulate_paging(mut keys: Vec<(Vec<u8>, u64)>) -> (usize, u64) {
         PageLimits {
             keys: 500,
             bytes: MIB,
+            widening: 2,
         },
         u64::MAX,
     );
@@ -199,7 +200,7 @@ fn pages_cover_every_key_once_with_bounded_work() {
         );
         // Open ranges would visit each key 200 times.
         assert!(
-            visited < 40 * 200_000 && largest <= 32 * MIB,
+            visited < 10 * 200_000 && largest <= 32 * MIB,
             "{visited} {largest}"
         );
     }

@@ -8,6 +8,7 @@ use top::{PageLimits, Pager};
 /// Up to this size, reading the values of both members takes a moment even over a slow link.
 const SMALL_DATABASE_BYTES: i64 = 8 << 20;
 const PAGE_LIMITS: PageLimits = PageLimits {
+    widening: 4,
     keys: 5000,
     bytes: 1 << 20,
 };

@@ -21,6 +21,7 @@ use crate::observe::{ObserveOptions, observe};
 use crate::top::{MemberReader, choose_member, is_compacted};
 
 const PAGE_LIMITS: PageLimits = PageLimits {
+    widening: 4,
     keys: 5000,
     bytes: 1 << 20,
 };

@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::assign::{PeerTls, assign, endpoints_by_member};
-use super::hash_revision::{LATEST, lowest_revisions};
+use super::hash_revision::{LATEST, lowest_revisions, with_several_compactions};
 use super::http_listener::HttpListeners;
 use super::process_match::peer_endpoints;
 use super::recheck::{self, RecheckReason};
@@ -207,6 +207,8 @@ struct Collector {
     hash_revisions: Option<BTreeMap<ClusterId, i64>>,
     /// The clusters whose members have been asked for the hash of their latest revision.
     hashed_at_latest: BTreeSet<ClusterId>,
+    /// The clusters that were hashed again because their members reported different compactions.
+    hashed_after_compaction: BTreeSet<ClusterId>,
     /// Whether to probe the endpoints in each etcd process's flags, even if the process is found late.
     should_probe_processes: bool,
     peer_handshakes: Vec<PeerTls>,
@@ -234,6 +236,7 @@ impl Collector {
             hash_deadline: None,
             hash_revisions: None,
             hashed_at_latest: BTreeSet::new(),
+            hashed_after_compaction: BTreeSet::new(),
             should_probe_processes: matches!(access.report.via, Via::Docker | Via::Ssh)
                 && !options.only_known,
             peer_handshakes: Vec::new(),
@@ -264,6 +267,7 @@ impl Collector {
             if is_idle && !awaits_processes && kube_query.is_none() {
                 self.probe_stored_members(&access.expected.members);
                 self.hash_again_if_compacted();
+                self.hash_again_if_compacting();
                 if self.tasks.is_empty() {
                     break;
                 }
@@ -520,6 +524,28 @@ impl Collector {
                 if response.header.is_some_and(|it| it.cluster_id == cluster) {
                     self.hashes.retain(|(it, _)| *it != response.endpoint);
                     self.spawn_hash(response, revision);
+                }
+            }
+        }
+    }
+
+    /// A compaction can arrive between the requests to two members. Only a difference that lasts is reported.
+    fn hash_again_if_compacting(&mut self) {
+        let answers = self.hashes.iter().filter_map(|(_, hash)| hash.value());
+        for (cluster, revision) in with_several_compactions(answers) {
+            if !self.hashed_after_compaction.insert(cluster) {
+                continue;
+            }
+            for response in self.responses.clone() {
+                let is_answer = |(endpoint, hash): &(Endpoint, Probe<HashKv>)| {
+                    *endpoint == response.endpoint
+                        && hash
+                            .value()
+                            .is_some_and(|it| it.header.cluster_id == cluster)
+                };
+                if let Some(position) = self.hashes.iter().position(is_answer) {
+                    self.hashes.remove(position);
+                    self.spawn_hash(&response, revision);
                 }
             }
         }

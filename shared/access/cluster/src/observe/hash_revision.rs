@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use model::{ClusterId, ResponseHeader};
+use model::{ClusterId, HashKv, ResponseHeader};
 
 /// Asks HashKV for the member's latest revision.
 pub(super) const LATEST: i64 = 0;
@@ -21,6 +21,20 @@ pub(super) fn lowest_revisions(
         *lowest = header.revision.min(*lowest);
     }
     revisions
+}
+
+/// Returns the clusters whose members have hashed one revision after different compactions, with that revision.
+pub(super) fn with_several_compactions<'h>(
+    hashes: impl Iterator<Item = &'h HashKv>,
+) -> BTreeMap<ClusterId, i64> {
+    let (mut first, mut several) = (BTreeMap::new(), BTreeMap::new());
+    for hash in hashes {
+        let key = (hash.header.cluster_id, hash.revision);
+        if *first.entry(key).or_insert(hash.compact_revision) != hash.compact_revision {
+            several.insert(key.0, key.1);
+        }
+    }
+    several
 }
 
 #[cfg(test)]

@@ -29,11 +29,13 @@ impl MemberReader {
             Self::Grpc(_) => PageLimits {
                 keys: 500,
                 bytes: 1 << 20,
+                widening: 2,
             },
             // Each page starts an etcdctl process, so fewer and larger pages are faster.
             Self::Etcdctl(..) => PageLimits {
                 keys: 1000,
                 bytes: 8 << 20,
+                widening: 16,
             },
         }
     }

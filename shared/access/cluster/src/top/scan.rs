@@ -29,6 +29,7 @@ pub(super) async fn count_keys(
     let mut pager = Pager::new(member.page_limits(), used_bytes);
     let (mut key_count, mut is_retry) = (0, false);
     while let Some(page) = pager.next_page().cloned() {
+        let began = Instant::now();
         let response = match member.range(&page, /* keys_only_at */ None).await {
             // The page may have been too large, so retry once with fewer keys.
             Err(_) if !is_retry && pager.reduce_limit() => {
@@ -49,6 +50,10 @@ pub(super) async fn count_keys(
                 }
                 result => result?,
             };
+        // The member may be struggling already, so it gets time for its other clients.
+        if matches!(member, MemberReader::Grpc(_)) {
+            tokio::time::sleep(began.elapsed()).await;
+        }
         let mut tally = tally.borrow_mut();
         let mut sizes = Vec::new();
         for pair in &response.kvs {

@@ -172,7 +172,11 @@ fn hashes_unknown(candidate: &Candidate<'_>) -> Option<Refusal> {
         "the data of {} could not be compared: {why}",
         member.label()
     );
-    let remedy = "Try again in a moment, with a larger `--command-timeout` for a large database.";
+    let remedy = if candidate.view.compactions_differ() {
+        crate::view::DIFFERENT_COMPACTIONS
+    } else {
+        "Try again in a moment, with a larger `--command-timeout` for a large database."
+    };
     let refusal = Refusal::new(RefusalId::HashUnknown, sentence, remedy);
     Some(refusal.with_commands(candidate.health_command()))
 }

@@ -418,14 +418,14 @@ fn add_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
             member: candidate.target.name.clone(),
             also_remove: unhealthy().map(|m| m.cli_name()).collect(),
         };
+        let mut flags = candidate.view.observation.access.flags.clone();
+        flags.extend(unhealthy().filter_map(|m| candidate.view.missing_ssh_flag(m)));
         let remedy = format!(
             "Continue with this command, which also removes {names}. Replace {names} afterwards."
         );
         return Some(
-            Refusal::new(id, sentence, remedy).with_commands([planner::Command::run(
-                operation,
-                &candidate.view.observation.access.flags,
-            )]),
+            Refusal::new(id, sentence, remedy)
+                .with_commands([planner::Command::run(operation, &flags)]),
         );
     }
     let mut remedy = Remedy::new(

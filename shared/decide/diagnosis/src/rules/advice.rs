@@ -326,7 +326,9 @@ impl<'a> ClusterView<'a> {
             return None;
         }
         let mut commands = vec![self.replace_command(target, &candidate.also_remove)];
-        commands.extend(rest.iter().map(|m| self.replace_command(m, &[])));
+        for member in rest {
+            commands.push(self.replace_command_after_removing(member, &[], &[member.cli_name()]));
+        }
         let text = format!(
             "Replace {} in this order: the first command removes all of them, because this etcd version \
              cannot add a member while another is down.",
@@ -336,11 +338,27 @@ impl<'a> ClusterView<'a> {
     }
 
     pub fn replace_command(&self, member: &MemberView<'_>, also_remove: &[String]) -> Command {
+        self.replace_command_after_removing(member, also_remove, also_remove)
+    }
+
+    /// The flags name the nodes of the `removed` members, which the member list will no longer lead to.
+    fn replace_command_after_removing(
+        &self,
+        member: &MemberView<'_>,
+        also_remove: &[String],
+        removed: &[String],
+    ) -> Command {
+        let mut flags = self.node_access(member);
+        for other in &self.members {
+            if removed.contains(&other.cli_name()) {
+                base::list::add_new(&mut flags, self.missing_ssh_flag(other));
+            }
+        }
         let operation = Operation::Replace {
             member: member.cli_name(),
             also_remove: also_remove.to_vec(),
         };
-        self.allowing_compose(Command::run(operation, &self.node_access(member)))
+        self.allowing_compose(Command::run(operation, &flags))
     }
 
     /// Returns the access flags that reach the member's node.
@@ -349,16 +367,16 @@ impl<'a> ClusterView<'a> {
             return self.commands().ssh_flags();
         }
         let mut flags = self.observation.access.flags.clone();
-        flags.extend(
-            self.unnamed_ssh_destination(member)
-                .map(|it| format!("--ssh {}", quote(it))),
-        );
+        // During NOSPACE, the plan removes an RKE2 or k3s server before it joins again.
+        if member.listed().is_none() || (member.server().is_some() && self.has_nospace_alarm()) {
+            flags.extend(self.missing_ssh_flag(member));
+        }
         flags
     }
 
-    /// Returns the `--ssh` destination to add for an unlisted member whose node the user's flags do not name.
+    /// Returns the `--ssh` flag to add for a member whose node the user's flags do not name.
     /// This health check found the node, but a later command may not, once the member list has changed.
-    fn unnamed_ssh_destination<'m>(&self, member: &MemberView<'m>) -> Option<&'m str> {
+    pub(crate) fn missing_ssh_flag(&self, member: &MemberView<'_>) -> Option<String> {
         let (access, process) = (&self.observation.access, member.observed.process.as_ref()?);
         let destination = process.seen_on.strip_prefix("ssh://")?;
         // A pattern such as `{address}` names every node. A flag may end with a shell quote.
@@ -368,10 +386,7 @@ impl<'a> ClusterView<'a> {
         let mut flags = access.flags.iter();
         // Never add the first `--ssh` flag, which would override the destinations saved for the context.
         let has_ssh_flag = flags.clone().any(|flag| flag.starts_with("--ssh "));
-        // During NOSPACE, the plan removes an RKE2 or k3s server before it joins again.
-        let will_be_unlisted =
-            member.listed().is_none() || (member.server().is_some() && self.has_nospace_alarm());
-        (will_be_unlisted && has_ssh_flag && !flags.any(names_node)).then_some(destination)
+        (has_ssh_flag && !flags.any(names_node)).then(|| format!("--ssh {}", quote(destination)))
     }
 
     /// Whether a repair needs `--ssh`, because the current access method cannot act on the node.

@@ -9,6 +9,9 @@ use model::{Alarm, AlarmKind, HashKv, MemberId, Probe};
 
 use super::{ClusterView, MemberView, labels};
 
+pub(crate) const DIFFERENT_COMPACTIONS: &str = "Their data may differ. Check again after the next \
+    compaction, which Kubernetes makes every five minutes, or make one with `etcdctl compact`.";
+
 /// A hash and the members that reported it.
 type Group<'v> = (HashKv, Vec<&'v MemberView<'v>>);
 
@@ -106,6 +109,18 @@ impl ClusterView<'_> {
             (groups.len() > 1, compared)
         });
         chosen.unwrap_or_default().into_values().collect()
+    }
+
+    /// Whether voters were compacted differently. Every member applies each
+    /// compaction, so one of them has rejected it or has other data.
+    pub(crate) fn compactions_differ(&self) -> bool {
+        let revision = self.observation.hash_revision;
+        let hashes = self.voters().filter_map(|it| it.observed.hash_kv.value());
+        let hashes = hashes.filter(|it| Some(it.revision) == revision);
+        let compactions = hashes.map(|it| it.compact_revision);
+        let (oldest, newest) = (compactions.clone().min(), compactions.max());
+        // At the revision of a compaction, a member may answer with the hash that it saved just before it.
+        oldest != newest && newest != revision
     }
 
     /// Whether every voter is known to hold the same data.

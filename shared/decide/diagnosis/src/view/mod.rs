@@ -27,6 +27,7 @@ use std::collections::BTreeMap;
 
 pub(crate) use addresses::AddressChange;
 pub use etcd_ids::{bootstrap_ids, cluster_id, parse_initial_cluster};
+pub(crate) use hashes::DIFFERENT_COMPACTIONS;
 pub use hashes::HashComparison;
 pub use health::{member_health, process_state};
 pub use histories::History;

@@ -340,6 +340,18 @@ fn a_member_that_a_forced_start_left_behind_needs_consent_after_the_logs_were_pu
 }
 
 #[test]
+fn a_shared_log_does_not_vouch_for_writes_at_other_revisions() {
+    let history = Vec::from_iter((0..9).map(|n| (format!("/key/{n}"), format!("<{n}>"))));
+    let extra = ("/extra".to_owned(), "1".to_owned());
+    // The kept side has applied the same entries to a database that already had another write.
+    let shifted = [&history[..4], &[extra], &history[4..]].concat();
+    let member = read(Some(database(&history, 9)), Some(log(&history, 0)));
+    let kept = read(Some(database(&shifted, 10)), Some(log(&history, 0)));
+    let result = containment(&member, &kept);
+    assert!(result.needs_consent(), "{result:?}");
+}
+
+#[test]
 fn a_deletion_that_was_compacted_away_counts_as_a_write() {
     let write = |key: &str, value: &str| (key.to_owned(), value.to_owned());
     let history = [write("/gone", "1"), write("/a", "2"), write("/a", "3")];

@@ -8,6 +8,7 @@ use planner::Need;
 
 use crate::report::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
+use crate::view::DIFFERENT_COMPACTIONS;
 use crate::view::{group_labels_by, labels};
 
 pub(crate) const FAMILY: Family = Family {
@@ -73,7 +74,7 @@ const NOT_COMPARED: Rule = Rule {
                 different compact revision",
     authority: "etcd (server/etcdserver/corrupt.go)",
     meaning: "HashKV reads the whole database and can time out. Hashes are comparable only at the \
-              same compact revision.",
+              same compact revision. A lasting difference in that revision is a warning.",
     need: Need::Attention,
     remedy: "Run the check again before you remove a member. After a timeout, raise \
              `--command-timeout`.",
@@ -248,6 +249,12 @@ fn not_compared(view: &ClusterView<'_>) -> Option<Finding> {
     let mut finding = NOT_COMPARED.finding(Subject::Cluster, cause);
     for (member, reason) in missing {
         finding = finding.with_member_evidence("HashKV", member, reason);
+    }
+    if view.compactions_differ() {
+        finding.cause += ", because the members were compacted at different revisions, as after restores of different backups";
+        finding = finding
+            .with_severity(Severity::Warning)
+            .with_remedy(DIFFERENT_COMPACTIONS);
     }
     Some(finding.with_command(view.commands().health_command()))
 }

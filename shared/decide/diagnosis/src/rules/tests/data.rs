@@ -95,13 +95,13 @@ fn hashes_of_other_compactions_or_revisions_are_not_compared() {
     if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 3).hash_kv {
         value.compact_revision = 700;
     }
-    let only = |observation| {
+    let only = |observation, verdict| {
         let assessment = assess(observation);
         assert_eq!(finding_ids(&assessment), ["hash-not-compared"]);
-        assert_eq!(assessment.verdict, Verdict::Healthy);
+        assert_eq!(assessment.verdict, verdict);
         assessment.findings[0].evidence.clone()
     };
-    let evidence = only(observation);
+    let evidence = only(observation, Verdict::Warning);
     assert_eq!(evidence.len(), 1);
     assert_eq!(evidence[0].source, "HashKV of etcd-n3");
     assert!(evidence[0].text.contains("compacted to 700"));
@@ -109,7 +109,11 @@ fn hashes_of_other_compactions_or_revisions_are_not_compared() {
     if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 3).hash_kv {
         value.revision = 991;
     }
-    assert!(only(observation)[0].text.contains("revision 991"));
+    assert!(
+        only(observation, Verdict::Healthy)[0]
+            .text
+            .contains("revision 991")
+    );
 }
 
 #[test]
