@@ -132,11 +132,22 @@ impl<S: Site> Incident<S> {
     /// Runs `repair` and the commands that it prints until the cluster is whole, and checks the result.
     pub(crate) fn follow(&mut self, choice: usize) -> Result<(), Fault> {
         self.last_output = Output::default();
+        let mut done = Vec::new();
         for _ in 0..MAX_COMMANDS {
             let earlier = self.last_output.text.clone();
             let choices = self.choices();
             if !choices.is_empty() {
-                self.run_printed(&choices[choice.min(choices.len() - 1)])?;
+                // Nobody puts the same member's data on the cluster again after that has succeeded.
+                let wanted = &choices[choice.min(choices.len() - 1)];
+                let commands = if done.contains(wanted) {
+                    &choices[0]
+                } else {
+                    wanted
+                };
+                self.run_printed(commands)?;
+                if self.last_output.code == 0 {
+                    done.push(commands.clone());
+                }
             } else if !self.last_output.text.is_empty()
                 && let Some(node) = self.disconnected.first()
             {
