@@ -26,6 +26,7 @@ mod incidents {
         settings.set_omit_expression(true);
         // A run is named after its process.
         settings.add_filter(r"(\d{8}T\d{6}Z-[a-z0-9-]+?)-\d+\b", "$1-PID");
+        settings.add_filter(r" in \d+\.\d s\b", " in N s");
         for (name, played) in results {
             settings.bind(|| insta::assert_snapshot!(name, played.transcript));
         }

@@ -137,15 +137,15 @@ impl<S: Site> Incident<S> {
             let earlier = self.last_output.text.clone();
             let choices = self.choices();
             if !choices.is_empty() {
-                // Nobody puts the same member's data on the cluster again after that has succeeded.
+                // Nobody asks for the same member's data a third time.
                 let wanted = &choices[choice.min(choices.len() - 1)];
-                let commands = if done.contains(wanted) {
-                    &choices[0]
-                } else {
-                    wanted
-                };
+                let repeats = done.iter().filter(|it| *it == wanted).count();
+                let commands = if repeats >= 2 { &choices[0] } else { wanted };
                 self.run_printed(commands)?;
-                if self.last_output.code == 0 {
+                // Only the attempt shows that a salvage finds nothing.
+                let text = &self.last_output.text;
+                let is_lost = text.contains("(no-source)") && text.contains("--salvage");
+                if self.last_output.code == 0 || is_lost {
                     done.push(commands.clone());
                 }
             } else if !self.last_output.text.is_empty()

@@ -281,9 +281,12 @@ fn the_scanner_finds_in_a_whole_log_what_it_finds_in_a_line() {
     for sample in samples().iter().filter(|sample| sample.must_match) {
         let alone = parse_line(sample.line.as_bytes());
         let raw = catalogue.matching_texts(&alone);
+        let is_general = raw.iter().any(|(s, text)| s.texts[*text].is_generic);
         let reasons: BTreeSet<&str> = raw
             .iter()
             .filter(|(s, text)| !s.texts[*text].is_generic)
+            // A detail counts only inside a general message, which those of other signatures are not.
+            .filter(|(s, text)| !s.texts[*text].is_detail || s.id == sample.id || is_general)
             .map(|(s, _)| s.id.as_str())
             .collect();
         let log = format!("{}{}\n{filler}", filler.repeat(100), sample.line);

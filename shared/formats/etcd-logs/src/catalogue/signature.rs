@@ -129,7 +129,7 @@ pub struct MessagePattern {
     pub is_generic: bool,
     /// The pattern counts only inside a generic message or on a fatal line, because etcd survives it elsewhere.
     #[serde(default, rename = "detail", skip_serializing)]
-    pub(crate) is_detail: bool,
+    pub is_detail: bool,
     /// The pattern counts only on a fatal or panic line, because running members also log it.
     #[serde(default)]
     pub fatal_only: bool,
