@@ -46,6 +46,7 @@ mtu)
     $etcdctl --command-timeout 1s put /wide "$(printf %5000s x)" || true
     ;;
 loss) peer_rule -m statistic --mode random --probability 0.25 -j DROP ;;
+some-loss) peer_rule -m statistic --mode random --probability 0.1 -j DROP ;;
 lists)
     python3 - "$ETCD_TRUSTED_CA_FILE" "$ETCD_CERT_FILE" "$ETCD_KEY_FILE" <<'END'
 import base64, http.client, json, ssl, sys

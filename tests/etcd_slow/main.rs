@@ -119,3 +119,13 @@ fn a_kubeconfig_is_enough_to_name_a_slow_disk_on_kubeadm() {
         "not checked: a CPU limit",
     );
 }
+
+#[test]
+fn a_tenth_of_the_packets_is_noticed_by_every_check() {
+    let site = Site::new();
+    let _writers = site.writers();
+    site.lead(0);
+    site.inject("some-loss");
+    let is_noticed = |_: &u32| !warnings(&site.health("some-loss")).is_empty();
+    assert_eq!((0..20).filter(is_noticed).count(), 20);
+}

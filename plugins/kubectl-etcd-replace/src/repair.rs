@@ -214,17 +214,21 @@ impl Repair {
 
     /// The joins in `--rejoin` complete a recovery, so they need no consent that it did not need or has been given.
     fn allow_joins_after(&mut self, recovery: &Work, report: &Report) {
-        let has_accepted_loss = matches!(
-            recovery,
-            Work::Keep(KeptData::Member {
-                accept_data_loss: true,
-                ..
-            })
-        );
-        for name in &self.answers.rejoin {
+        if !self.answers.rejoin.is_empty() {
             // A recovery joins its own members as learners on every release.
             add_new(&mut self.answers.overridden, [RefusalId::VoterBesideOne]);
-            if has_accepted_loss && report.compared.contains_key(name) {
+        }
+        let Work::Keep(KeptData::Member {
+            source,
+            accept_data_loss: true,
+            ..
+        }) = recovery
+        else {
+            return;
+        };
+        // A source that was not listed is left out too, and would get the same question again.
+        for name in self.answers.rejoin.iter().chain([source]) {
+            if report.compared.contains_key(name) {
                 self.given_up.push(KeptData::Cluster {
                     replaced: name.clone(),
                     overrides: vec![RefusalId::MoreDataThanHere],

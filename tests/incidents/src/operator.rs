@@ -130,23 +130,17 @@ impl<S: Site> Incident<S> {
     }
 
     /// Runs `repair` and the commands that it prints until the cluster is whole, and checks the result.
-    pub(crate) fn follow(&mut self, choice: usize) -> Result<(), Fault> {
+    pub(crate) fn follow(&mut self, mut choice: usize) -> Result<(), Fault> {
         self.last_output = Output::default();
-        let mut done = Vec::new();
         for _ in 0..MAX_COMMANDS {
             let earlier = self.last_output.text.clone();
             let choices = self.choices();
             if !choices.is_empty() {
-                // Nobody asks for the same member's data a third time.
-                let wanted = &choices[choice.min(choices.len() - 1)];
-                let repeats = done.iter().filter(|it| *it == wanted).count();
-                let commands = if repeats >= 2 { &choices[0] } else { wanted };
-                self.run_printed(commands)?;
-                // Only the attempt shows that a salvage finds nothing.
+                self.run_printed(&choices[choice.min(choices.len() - 1)])?;
+                // Only the attempt shows that a salvage finds nothing. The operator then takes the first choice.
                 let text = &self.last_output.text;
-                let is_lost = text.contains("(no-source)") && text.contains("--salvage");
-                if self.last_output.code == 0 || is_lost {
-                    done.push(commands.clone());
+                if text.contains("(no-source)") && text.contains("--salvage") {
+                    choice = 0;
                 }
             } else if !self.last_output.text.is_empty()
                 && let Some(node) = self.disconnected.first()

@@ -607,7 +607,7 @@ signatures:
     references:
       - "errno(3)"
     texts:
-      - { text: " {path:word}: {error=is a directory}", kind: os, detail: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=is a directory}", kind: os, detail: true, except: [".pem: ", ".key: ", ".crt: "] }
       - { text: " {path:word}: {error=not a directory}", kind: os, detail: true, except: ["list data directory"] }
       - { text: " {path:word}: {error=file exists}", kind: os, detail: true, except: ["list data directory"] }
       - { text: " {path:word}: {error=directory not empty}", kind: os, detail: true, except: ["list data directory"] }
