@@ -48,7 +48,12 @@ fn measure(programs: &Programs, printer: Printer) -> Outcome<bool> {
         for batch in (first..BATCHES).step_by(WRITERS) {
             let key = |it| format!("/registry/a.io/scans/ns-{}/scan-{batch}-{it}", it % 50);
             let puts = (0..BATCH_OBJECTS).map(|it| TxnOp::put(key(it), [b'x'; 780], None));
-            runtime.block_on(client.txn(Txn::new().and_then(Vec::from_iter(puts))))?;
+            let txn = Txn::new().and_then(Vec::from_iter(puts));
+            // One node stalls now and then under this load.
+            until("a write", PATIENCE, || {
+                let result = runtime.block_on(client.txn(txn.clone()));
+                require(result.is_ok(), format!("{:?}", result.err()))
+            })?;
         }
         Outcome::Ok(())
     };

@@ -15,6 +15,9 @@ use top::{Change, KeyUsage, Page, Pager, Report, Tally};
 
 use super::member::{MemberReader, is_compacted};
 
+/// The pause after a request is this many times as long as the request.
+const PAUSE_FACTOR: u32 = 4;
+
 /// Adds every key to `tally`, and sets the compact revision in `report`. Each page is read at the latest
 /// revision, so that a compaction cannot interrupt the scan.
 pub(super) async fn count_keys(
@@ -52,7 +55,7 @@ pub(super) async fn count_keys(
             };
         // The member may be struggling already, so it gets time for its other clients.
         if matches!(member, MemberReader::Grpc(_)) {
-            tokio::time::sleep(began.elapsed()).await;
+            tokio::time::sleep(began.elapsed() * PAUSE_FACTOR).await;
         }
         let mut tally = tally.borrow_mut();
         let mut sizes = Vec::new();
