@@ -121,7 +121,8 @@ impl BenchTop {
                 live.seconds,
                 "etcdctl snapshot save + 5 s",
                 saving + SAMPLE_SECONDS,
-                1.0,
+                // `top` pauses for four fifths of its time.
+                5.0,
             ),
             ("live, MB", live.megabytes, "the limit", 200.0, 1.0),
             ("p99 of writes, ms", p99, "without top", idle_p99, 2.0),
@@ -232,7 +233,11 @@ pub fn under_writes<T: Send>(
         let (work, mut times) = (scope.spawn(work), Vec::new());
         while times.is_empty() || !work.is_finished() {
             let began = Instant::now();
-            runtime.block_on(client.put(b"/bench".to_vec(), vec![0; 500]))?;
+            if let Err(error) = runtime.block_on(client.put(b"/bench".to_vec(), vec![0; 500])) {
+                return Err(
+                    format!("write {} of a measurement failed: {error}", times.len()).into(),
+                );
+            }
             times.push(began.elapsed());
             std::thread::sleep(Duration::from_millis(10));
         }

@@ -110,12 +110,15 @@ fn measure(programs: &Programs, printer: Printer) -> Outcome<bool> {
         }
         Ok((began.elapsed().as_secs_f64(), megabytes))
     };
+    printer.note("measuring the writes alone");
     let (idle_p99, ()) = under_writes(&runtime, &client, || {
         std::thread::sleep(Duration::from_secs(8));
         Ok(())
     })?;
+    printer.note("measuring undelete");
     let (history, _) = undelete("")?;
     let (p99, (whole, megabytes)) = under_writes(&runtime, &client, || undelete("--since 24h"))?;
+    printer.note("measuring etcdctl snapshot save");
     let (saving_p99, saving) = under_writes(&runtime, &client, || {
         let began = Instant::now();
         let save = lab
