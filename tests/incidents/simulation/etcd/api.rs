@@ -122,7 +122,7 @@ impl Network {
                 if server.settings.release == Release::V3_4_23
                     && (1..=server.store.compacted()).contains(&revision)
                 {
-                    return Err(COMPACTED.into());
+                    return Err(COMPACTED);
                 }
                 let response = pb::PbHashKvResponse {
                     header,
