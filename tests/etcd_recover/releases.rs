@@ -14,19 +14,22 @@ use lab::{KubeletEndpoint, Lab, LabSpec, Node, Run, Scenarios, ServiceLab, Style
 use crate::operator::{Operator, REPLACE, etcdutl};
 use crate::outage::missing;
 use crate::repeats::{damage_two, fill, newest_etcdutl};
-use Operation::{Defrag, MoveLeader, Promote, Quota, Recover, Remove, Replace, Restart};
+use Operation::{
+    Defrag, MoveLeader, Promote, Quota, Recover, Remove, Replace, Restart, Stop, Undelete,
+};
 
 /// This release supports neither `--ssh` nor systemd.
 const FIRST: &str = "c3229a4";
 
 /// Each release, with the operations that it added.
-const RELEASES: [(&str, &[Operation]); 6] = [
+const RELEASES: [(&str, &[Operation]); 7] = [
     (FIRST, &[Replace]),
     ("97cd97d", &[Recover]),
     ("c955820", &[Remove, Defrag]),
     ("7a80521", &[Quota, MoveLeader, Promote]),
     ("fc46ac3", &[Restart]),
-    ("d3132b0", &[]),
+    ("d3132b0", &[Stop]),
+    ("60ea9c9", &[Undelete]),
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -39,6 +42,8 @@ enum Operation {
     MoveLeader,
     Promote,
     Restart,
+    Stop,
+    Undelete,
 }
 
 impl Operation {
@@ -53,6 +58,8 @@ impl Operation {
             MoveLeader => "observe lock move-leader",
             Promote => "observe lock promote verify",
             Restart => "restart wait verify",
+            Stop => "stop",
+            Undelete => "create verify",
         }
     }
 }
@@ -68,7 +75,7 @@ fn systemd() {
     let styles = [Style::Debian, Style::ConfigFile, Style::Kubeasz];
     let up = || Site::Systemd(ServiceLab::up("releases-units", &styles).unwrap());
     check(up, |commit, operation| match operation {
-        Replace | Recover | Remove | Quota | Restart if commit != FIRST => operation.steps(),
+        Replace | Recover | Remove | Quota | Restart | Stop if commit != FIRST => operation.steps(),
         _ => "",
     });
 }
@@ -82,18 +89,20 @@ fn docker() {
             Replace if commit != FIRST => "save stop set-aside recreate",
             Recover => "stop swap start recreate",
             Remove => "stop set-aside",
+            Undelete => "",
             _ => operation.steps(),
         },
     );
 }
 
-/// A case takes minutes here, so only the steps that move a manifest are tested.
+/// A case takes minutes here, so only the steps that move a manifest or need an API server are tested.
 #[test]
 fn kubeadm() {
     let up = || Site::Kubeadm(Lab::temporary(LabSpec::kubeadm("releases-pods")).unwrap());
     check(up, |_, operation| match operation {
         Replace => "stop recreate",
         Recover => "start",
+        Undelete => operation.steps(),
         _ => "",
     });
 }
@@ -109,7 +118,7 @@ fn second_recoveries() {
     site.operator(&Release { commit, plugin })
         .recover(&[&words[1]]);
     // d3132b0 refuses to begin one.
-    for (commit, _) in &RELEASES[1..5] {
+    for (commit, _) in RELEASES[1..].iter().filter(|it| it.0 != "d3132b0") {
         let plugin = &lab::setup::released_plugin(commit).unwrap();
         let release = Release { commit, plugin };
         let user = site.operator(&release);
@@ -199,8 +208,15 @@ impl Site {
         release.kill_after(step, &user, &self.prepare(operation));
         user.expect(&["resume"], 0, "");
         user.expect(&["resume"], 2, "is unfinished");
-        if operation == Remove {
-            assert_eq!(self.voters(), 2);
+        match (operation, self) {
+            (Remove, _) => assert_eq!(self.voters(), 2),
+            (Undelete, Self::Kubeadm(lab)) => {
+                let get = lab.kubectl_with(["get", "cm/lost", "-ojsonpath={.data.key}"]);
+                assert_eq!(get.succeed(), "value");
+            }
+            _ => {}
+        }
+        if matches!(operation, Remove | Stop) {
             let name = self.node(1).address.to_string();
             user.expect(&["node", &name, "--yes"], 0, "");
         }
@@ -243,7 +259,18 @@ impl Site {
     fn prepare(&self, operation: Operation) -> Vec<String> {
         let name = self.node(1).address.to_string();
         match (operation, self) {
-            (Replace | Remove, _) => self.corrupt(1),
+            (Replace | Remove | Stop, _) => self.corrupt(1),
+            (Undelete, Self::Kubeadm(lab)) => {
+                for words in [
+                    "delete cm/lost --ignore-not-found",
+                    "create cm lost --from-literal=key=value",
+                    "delete cm/lost",
+                ] {
+                    lab.kubectl_with(words.split(' ')).succeed();
+                }
+                let kubeconfig = format!("--kubeconfig={}", lab.kubeconfig().display());
+                return vec!["undelete".into(), "cm/lost".into(), kubeconfig];
+            }
             (Recover, _) => {
                 self.corrupt(1);
                 self.corrupt(2);
@@ -284,6 +311,8 @@ impl Site {
             Remove => vec!["remove".into(), name],
             Defrag => vec!["defrag".into()],
             Restart => vec!["restart".into()],
+            Stop => vec!["stop".into(), name],
+            Undelete => unreachable!("only the kubeadm lab has an API server"),
             Quota => {
                 // The systemd lab keeps the previous quota.
                 static MEBIBYTES: AtomicU32 = AtomicU32::new(2200);

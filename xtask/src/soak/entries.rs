@@ -35,7 +35,7 @@ impl Entry {
 const PROCEDURES: Cargo =
     Lab("etcd_procedures -- the_printed_commands_repair_the_cluster --nocapture");
 
-/// docs/development/soak.md has the result of each.
+/// docs/development/soak.md has the duration of each.
 pub const ENTRIES: &[Entry] = &[
     Entry {
         name: "inspect-round-trips",
@@ -188,7 +188,7 @@ pub const ENTRIES: &[Entry] = &[
     },
     Entry {
         name: "released-runs-kubeadm",
-        what: "replacements and recoveries of every released commit, killed after each step that moves a manifest, and resumed by this build",
+        what: "replacements, recoveries and undeletions of every released commit, killed after each step that moves a manifest or creates an object, and resumed by this build",
         cargo: Lab("etcd_recover -- releases::kubeadm --nocapture"),
         env: &[],
     },
