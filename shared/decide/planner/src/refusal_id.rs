@@ -104,13 +104,13 @@ refusals! {
         "etcd allows one learner by default, and a learner means that another membership change is in progress.";
     DuplicateNames "duplicate-names":
         "two members have the same name",
-        "`--initial-cluster` is keyed by name, so the new member would fail to start (etcd#13757).";
+        "`--initial-cluster` is keyed by name, so the new member would fail to start.";
     DuplicatePeerUrls "duplicate-peer-urls":
         "two members have the same peer URL",
         "Members are identified by their peer URL.";
     ListsDiffer "lists-differ":
         "the healthy members report different member lists",
-        "A membership change is in progress, or one member still lists a removed member (etcd#20967). If the list has changed since the plan, somebody removed a member, restored one or used --force-new-cluster.";
+        "A membership change is in progress, or one member still lists a removed member. If the list has changed since the plan, somebody removed a member, restored one or used --force-new-cluster.";
     SurvivorForceNewCluster "survivor-force-new-cluster":
         "another member runs with `--force-new-cluster`",
         "At its next restart, that member removes all other members from the cluster.";
@@ -149,10 +149,10 @@ refusals! {
         "The safe procedure depends on the etcd version.";
     Etcd350 "etcd-3.5.0":
         "another member runs etcd 3.5.0",
-        "After a member is removed, etcd 3.5.0 panics at its next restart (etcd#13196).";
+        "After a member is removed, etcd 3.5.0 panics at its next restart.";
     UnsafeRemoval "unsafe-removal" override "--even-if-unsafe-removal":
         "another member runs etcd 3.6.0 to 3.6.3",
-        "After a member that joined as a learner is removed, these releases can panic at every restart (etcd#20340). Override it only if no learner was promoted since the last raft snapshot.";
+        "After a member that joined as a learner is removed, these releases can panic at every restart. Override it only if no learner was promoted since the last raft snapshot.";
     VersionSkew "version-skew":
         "the healthy members are more than one minor version apart",
         "etcd supports only adjacent minor versions, and only during an upgrade.";

@@ -77,7 +77,7 @@ const REMOVAL_PANIC: Rule = Rule {
     title: "this etcd version can panic after a member is removed",
     severity: Severity::Warning,
     rank: rank::INDEPENDENT,
-    condition: "a member runs 3.5.0, or 3.6.0 to 3.6.3 (etcd#20340)",
+    condition: "a member runs 3.5.0, or 3.6.0 to 3.6.3",
     authority: "etcd#13196; reproduced",
     meaning: "After a member is removed, the others can panic at their next restart.",
     need: Need::Attention,
