@@ -167,6 +167,8 @@ fn obstacles() {
     site.kubectl("delete service/web configmap/map-1 -n shop");
     let completion = "kubectl-etcd_replace __complete undelete -n shop --from backup.db svc/";
     site.user.expect(completion, 0, &["svc/web"]);
+    let completion = "kubectl-etcd_replace __complete undelete -n shop --from backup.db svc w";
+    lab::assert_lacks(&site.user.expect(completion, 0, &["web"]), "svc/");
     site.kubectl("create quota few -n shop --hard=services=1");
     let report = undelete(
         site,
