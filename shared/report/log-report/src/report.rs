@@ -39,7 +39,7 @@ impl Report {
     ) -> Self {
         let cluster = conclude(&members, outputs);
         for log in &mut members {
-            reconcile_with_cluster(log, &cluster);
+            reconcile_with_cluster(catalogue, log, &cluster);
         }
         // etcdctl output in which every request failed does not count, because its flags may be at fault.
         let covers_cluster =
@@ -96,9 +96,11 @@ impl Report {
 }
 
 /// Corrects a member's section where the rest of the input contradicts its log.
-fn reconcile_with_cluster(log: &mut MemberLog, cluster: &Conclusion) {
+fn reconcile_with_cluster(catalogue: &Catalogue, log: &mut MemberLog, cluster: &Conclusion) {
     if cluster.shows_leader {
         log.diagnosis.assume_leader();
+    } else if cluster.verdict == ClusterVerdict::QuorumLost {
+        catalogue.assume_lost_quorum(&mut log.diagnosis);
     }
     // The log ends with a working member, but the input as a whole does not show that it still works.
     if let Some(member) = cluster.members.iter().find(|it| it.is_writer_of(log))

@@ -158,6 +158,8 @@ signatures:
     remedy: >-
       Add it again as a new member with an empty data directory. If --force-new-cluster removed
       this member, its old data can hold acknowledged writes that the cluster lacks.
+    details: >-
+      If the removal was planned, only keep this member stopped.
     rancher_remedy: >-
       Add it again as a new member with an empty data directory, but only with `server:` naming
       another server, or it creates an empty cluster. If --cluster-reset removed this member, its

@@ -47,7 +47,7 @@ pub(crate) enum EventKind {
     EntriesDiscarded,
     /// The process received a signal to stop.
     Shutdown,
-    /// systemd saw the process fail.
+    /// systemd or Docker Compose saw the process fail.
     Exit,
     /// A client that needs etcd is working.
     ClientWorks,

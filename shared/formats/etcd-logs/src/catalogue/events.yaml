@@ -112,8 +112,10 @@
     - { text: ".service: Succeeded", kind: plain, needs: ["etcd", "k3s", "rke2"] }
     - { text: "Stopping k3s.service", kind: plain }
     - { text: "Stopping Lightweight Kubernetes", kind: plain }
+    - { text: "the container {container:word} exited with code {code:int}", kind: plain, whole: true, needs: ["code 0", "code 143"] }
 - event: exit
   texts:
+    - { text: "the container {container:word} exited with code {code:int}", kind: plain, whole: true, except: ["code 0", "code 143"] }
     - text: "ain process exited, code="
       kind: plain
       needs: ["etcd", "k3s", "rke2"]

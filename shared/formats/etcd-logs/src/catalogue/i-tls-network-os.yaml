@@ -322,6 +322,11 @@ signatures:
       - text: "open {path:word}: permission denied"
         kind: os
         needs: ["verify flags", "verifying flags"]
+      - text: "failed to verify flags"
+        kind: zap-msg
+        in: "etcd 3.4.13 .. etcd 3.7.1"
+        needs_error: true
+        when_error: "open /"
 
   - id: jwt-key
     severity: fatal
@@ -617,6 +622,8 @@ signatures:
       - { text: " {path:word}: {error=disk quota exceeded}", kind: os, detail: true, except: ["list data directory"] }
       - { text: " {path:word}: {error=device or resource busy}", kind: os, detail: true, except: ["list data directory"] }
       - { text: " {path:word}: {error=transport endpoint is not connected}", kind: os, detail: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=stale file handle}", kind: os, detail: true, except: ["list data directory"] }
+      - { text: " {path:word}: {error=stale NFS file handle}", kind: os, detail: true, except: ["list data directory"] }
 
   - id: data-dir-unusable
     severity: fatal

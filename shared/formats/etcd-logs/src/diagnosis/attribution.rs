@@ -6,9 +6,8 @@
 //! A signature describes a known problem, and a hit summarizes the lines that match it. An echo is a problem
 //! that is usually a symptom of another one.
 
-use base::plugin::Plugin;
-
 use super::finding::unrecognized_error_finding;
+use super::objection::Objection;
 use super::state;
 use super::types::{Finding, LogDiagnosis, MemberState, Verdict};
 use crate::catalogue::{CATCHING_UP, Catalogue, NO_LEADER, NO_QUORUM, Origin, Severity, Signature};
@@ -77,11 +76,17 @@ impl Catalogue {
                 blames_peer |= signature.origin == Origin::Connection && !hit.peers.is_empty();
                 blame_remote(finding, hit);
             }
-            if scan.voters.len() == 1 && signature.is_about_files() && signature.needs_new_data() {
-                advise_recovery(finding);
+            if let Some(objection) = Objection::in_log(signature, hit, scan) {
+                objection.replace_advice(finding);
             }
             let is_cause = position == 0;
             is_damaged |= finding.severity > Severity::Warning && (is_cause || !signature.echo);
+        }
+        if diagnosis.cause.as_ref().is_some_and(|cause| {
+            let mut hits = scan.hits.iter();
+            hits.any(|hit| hit.id == cause.id && hit.lacks_reason)
+        }) {
+            diagnosis.notes.retain(|note| !note.is_recovery);
         }
         // The verdict was chosen before the loop lowered any severity. Lower it if nothing severe is left.
         if !is_damaged {
@@ -180,17 +185,6 @@ fn period_seconds(hit: &Hit) -> Option<i128> {
     let is_regular = hit.recent.len() > 2 && longest - shortest <= 1;
     let is_retry = shortest < 5;
     (is_regular && !is_retry).then_some(shortest)
-}
-
-/// A replacement copies the data from another member.
-fn advise_recovery(finding: &mut Finding) {
-    finding.remedy = "The log lists no other voting member, so do not replace this one. Keep its \
-        data directory, and recover it from its own files or from a backup."
-        .to_owned();
-    finding.further.without_quorum = None;
-    if let Some(command) = &mut finding.command {
-        *command = Plugin::Replace.line("recover --dry-run");
-    }
 }
 
 fn blame_clock(finding: &mut Finding) {

@@ -336,7 +336,11 @@ fn is_stale(signature: &Signature, hit: &Hit, scan: &Scan) -> bool {
         .recent
         .len()
         .saturating_sub(signature.min_count as usize);
-    can_end_without_intervention(signature)
+    // etcd survives a full disk during a defragmentation or a snapshot, whose file it then removes.
+    let was_survived = signature.id == "disk-full"
+        && scan.run.failure.is_none()
+        && state::shows_a_working_member(scan);
+    (was_survived || can_end_without_intervention(signature))
         && is_older_than(
             STALE_AFTER,
             hit.recent.get(needed).copied().or(hit.last.time),

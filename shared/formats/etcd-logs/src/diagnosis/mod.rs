@@ -6,6 +6,7 @@ mod attribution;
 mod diagnose;
 mod finding;
 mod notes;
+mod objection;
 mod rank;
 mod remedy;
 mod report;

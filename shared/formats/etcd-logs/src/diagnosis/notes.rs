@@ -82,7 +82,14 @@ fn unknown_state_note(scan: &Scan, verdict: Verdict) -> Option<Note> {
         );
         return Some(note(&text, command));
     }
-    let text = "Nothing in the log shows a working member, such as becoming ready, a leader or a compaction. Save a longer log, or check the cluster:";
+    let text = match scan.run.number {
+        0 => {
+            "Nothing in the log shows a working member, such as becoming ready, a leader or a compaction. Save a longer log, or check the cluster:"
+        }
+        _ => {
+            "The log does not show that the member became ready after its last start. Save a longer log, or check the cluster:"
+        }
+    };
     let lacks_evidence = verdict == Verdict::Unknown && !shows_a_working_member(scan);
     lacks_evidence.then(|| note(text, check_cluster_command(scan)))
 }

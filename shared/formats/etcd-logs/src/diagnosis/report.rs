@@ -85,7 +85,7 @@ fn write_headline(out: &mut String, diagnosis: &LogDiagnosis, source: &str) {
             "the member was not in contact with a leader at the end of the log"
         }
         (None, MemberState::Serving) => "etcd was serving clients at the end of the log",
-        (None, MemberState::Starting) => "etcd was not yet serving clients at the end of the log",
+        (None, MemberState::Starting) => "the log does not show that etcd began to serve clients",
         (None, _) => "the log shows no start or exit",
     };
     let _ = writeln!(out, "{state}");

@@ -14,6 +14,7 @@ use std::io::Read;
 
 use super::Section;
 use super::clues::{Clue, Clues};
+use super::compose::ContainerExit;
 use super::export::{CsvHeader, Entry, journal_field, starts_journal_entry};
 use super::foreign::{Joined, Mention, RecordJoiner, is_known_message};
 use super::input::{BlockFilter, normalize_text, read_blocks};
@@ -484,6 +485,13 @@ impl Router<'_> {
                 }
             }
             self.consider_mention(line);
+            if line.meta.wrapper.is_none()
+                && let Some(exit) = ContainerExit::parse(&line.text)
+                && let Some(Timeline { label, .. }) = (self.timelines.iter())
+                    .find(|it| it.has_prefixed_etcd_record && exit.is_of(&it.label))
+            {
+                return self.route_delayed((exit.to_line(line, label), self.line_number));
+            }
             let may_match = !candidates.is_empty();
             if line.meta.wrapper.is_none() && self.status.keep(line, self.line_number, may_match) {
                 return Ok(());
@@ -534,7 +542,7 @@ impl Router<'_> {
             Section::System if !is_system_evidence(line) => return Ok(()),
             _ => &*line.label,
         };
-        let is_record = line.meta.header.format.is_structured();
+        let (is_record, has_label) = (line.meta.header.format.is_structured(), !label.is_empty());
         if is_record {
             self.prefix_words = line.prefix_words;
         }
@@ -547,6 +555,11 @@ impl Router<'_> {
         if !is_same_timeline {
             let label = truncate(label, MAX_LABEL_BYTES).to_owned();
             self.select_timeline(&label)?;
+        }
+        let timeline = &mut self.timelines[self.timeline_index];
+        if !timeline.has_prefixed_etcd_record && is_record && has_label {
+            timeline.has_prefixed_etcd_record =
+                line.is_etcd_record() && !line.is_report_about_etcd();
         }
         if is_record && has_lost_line_break(&line.text, candidates) {
             return self.route_each_record(line);

@@ -7,6 +7,7 @@
 //! `segment` then joins each member's parts across files, and `members` diagnoses them.
 
 mod clues;
+mod compose;
 mod export;
 mod file;
 mod foreign;

@@ -32,6 +32,8 @@ struct BufferedLine {
 
 pub(super) struct Timeline<'c> {
     pub(super) label: String,
+    /// Whether the label names etcd, and not an application beside it.
+    pub(super) has_prefixed_etcd_record: bool,
     /// Once the lines are known to be in time order, they are scanned without buffering.
     is_oldest_first: bool,
     batch: Vec<BufferedLine>,
@@ -50,6 +52,7 @@ impl<'c> Timeline<'c> {
     pub(super) fn new(label: String, current: Scanner<'c>) -> Self {
         Self {
             label,
+            has_prefixed_etcd_record: false,
             is_oldest_first: false,
             batch: Vec::new(),
             batch_bytes: 0,

@@ -163,6 +163,12 @@ impl Scanner<'_> {
                 self.check_signs_of_work(line.text);
             }
             EventKind::Leader if !self.is_outdated(record, self.run.leadership.leaderless_at) => {
+                // Every leader is a voter, so a list without it comes from before a gap in the log.
+                if let Some(Ok(leader)) = values.get("leader").map(|it| u64::from_str_radix(it, 16))
+                    && !self.voters.contains(&leader)
+                {
+                    self.voters.clear();
+                }
                 self.resolve(ResolvingEvent::Leader);
                 self.run.mark_leader_seen(catalogue, time);
                 self.run.leadership.elected_term = parse_term(&record.message);

@@ -123,6 +123,8 @@ pub(super) fn matches_record<'p>(
     };
     match (text.kind, record.header.format) {
         (_, Format::GoTrace) => false,
+        // These lines quote a client's keys and values, which can contain any words.
+        (TextKind::Os, _) if record.message.contains(" took too long") => false,
         (TextKind::Any | TextKind::Os, _) => record.texts().any(|haystack| matches_in(&haystack)),
         // A panic repeats zap's message.
         (TextKind::ZapMsg, format) => {

@@ -114,7 +114,10 @@ impl Scanner<'_> {
             facts.has_problem_that_ends_etcd |=
                 signature.severity == Severity::Fatal && signature.rank <= MAX_EXIT_RANK;
             match matches.iter_mut().find(|it| it.signature_index == index) {
-                Some(known) => known.is_generic &= text.is_generic,
+                Some(known) if known.is_generic && !text.is_generic => {
+                    (known.text_index, known.is_generic) = (text_index, false);
+                }
+                Some(_) => {}
                 None => matches.push(SignatureMatch {
                     signature_index: index,
                     text_index,

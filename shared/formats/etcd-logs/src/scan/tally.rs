@@ -229,6 +229,8 @@ impl Tally {
         let records = self.latest.iter().map(|(_, sample)| sample.record());
         let values = records.flat_map(|record| captured_values(&signature.texts, &record));
         let co_occurring = self.co_occurring.iter();
+        let is_generic = |index: usize| signature.texts.get(index).is_some_and(|it| it.is_generic);
+        let lacks_reason = self.latest.iter().all(|(index, _)| is_generic(*index));
         Some(Hit {
             id: signature.id.clone(),
             count: self.count,
@@ -246,6 +248,7 @@ impl Tally {
             is_resolved,
             recent: self.recent.into(),
             serious_at: self.serious_at,
+            lacks_reason,
         })
     }
 }

@@ -50,6 +50,9 @@ pub struct Hit {
     /// When the lines were last frequent, or last reported a request that was far too slow.
     #[serde(skip)]
     pub(crate) serious_at: Option<Timestamp>,
+    /// Only a general message matched, and the error inside it is unknown, cut short or missing.
+    #[serde(skip)]
+    pub(crate) lacks_reason: bool,
 }
 
 impl Hit {
@@ -65,6 +68,7 @@ impl Hit {
             clients: Vec::new(),
             together_with: Vec::new(),
             serious_at: None,
+            lacks_reason: false,
             is_resolved: false,
             recent: Vec::new(),
         }

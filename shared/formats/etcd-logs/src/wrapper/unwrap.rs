@@ -42,7 +42,7 @@ pub(crate) enum Producer {
     Kubernetes,
     /// The kubelet or systemd, possibly about a failure to start etcd. Only such a failure counts.
     Starter,
-    /// systemd, reporting that etcd's process exited.
+    /// systemd or Docker Compose, reporting that etcd's process exited.
     SystemdExit,
     /// A program with an unfamiliar name. Its lines count only if they have one of etcd's log formats.
     Unfamiliar,

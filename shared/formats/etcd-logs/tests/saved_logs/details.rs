@@ -167,3 +167,87 @@ fn the_only_voter_is_recovered_and_not_replaced() {
     assert!(command_with("161").ends_with(" recover --dry-run"));
     assert!(command_with("161 162 163").ends_with(" node n1"));
 }
+
+#[test]
+fn the_only_voter_is_not_replaced_for_its_raft_state_unless_another_member_has_led() {
+    let command_after = |lines: &str| {
+        let log = start(0, "n1", "3.5.16")
+            + &zap(0, "info", "a1 switched to configuration voters=(161)", "")
+            + lines
+            + &zap(
+                2,
+                "panic",
+                "a1 state.commit 500 is out of range [1, 100]",
+                "",
+            );
+        diagnose(log).cause.unwrap().command.unwrap()
+    };
+    let elected = |id| {
+        zap(
+            1,
+            "info",
+            &format!("raft.node: a1 elected leader {id} at term 9"),
+            "",
+        )
+    };
+    assert!(command_after(&elected("a1")).ends_with(" recover --dry-run"));
+    assert!(command_after(&elected("b2")).ends_with(" node n1"));
+}
+
+#[test]
+fn only_a_known_error_shows_that_a_file_is_damaged() {
+    let diagnose_with = |error: &str| {
+        let failure = zap(0, "panic", "failed to open database", error);
+        diagnose(start(0, "n1", "3.5.16") + &failure + "panic: failed to open database\n")
+    };
+    let damaged = diagnose_with(r#","error":"checksum error""#);
+    assert!(
+        damaged
+            .cause
+            .unwrap()
+            .command
+            .unwrap()
+            .ends_with(" node n1")
+    );
+    let unknown = r#","error":"something new""#;
+    let no_wal = zap(0, "fatal", "failed to open WAL", unknown);
+    let cut = zap(0, "panic", "failed to open database", unknown).replace("ing new\"}", "");
+    for diagnosis in [diagnose_with(""), diagnose(no_wal), diagnose(cut)] {
+        assert!(diagnosis.notes.iter().all(|note| !note.is_recovery));
+        let command = diagnosis.cause.unwrap().command.unwrap();
+        assert!(command.ends_with(" db DATA_DIR"), "{command}");
+    }
+}
+
+#[test]
+fn an_exit_that_compose_reports_belongs_to_its_container() {
+    let running = each_line(&(start(0, "n1", "3.5.16") + &ready(1)), |it| {
+        format!("web_1  | GET /\nkv_1  | {it}")
+    });
+    for (line, state) in [
+        ("kv_1 exited with code 137", MemberState::Crashed),
+        (
+            "shop_kv_1 exited with code 1 (restarting)",
+            MemberState::Crashed,
+        ),
+        ("kv_1 exited with code 0", MemberState::Stopped),
+        ("web_1 exited with code 1", MemberState::Serving),
+    ] {
+        assert_eq!(diagnose(running.clone() + line).state, state, "{line}");
+    }
+}
+
+#[test]
+fn a_full_disk_is_not_current_if_it_is_quoted_or_was_survived_long_ago() {
+    let running = start(0, "n1", "3.5.16") + &ready(1);
+    let request = r#","took":"101ms","request":"key:\"/no space left on device\"""#;
+    let quoted = zap(2, "warn", "apply request took too long", request);
+    assert_eq!(cause(&diagnose(running.clone() + &quoted)), "");
+
+    let error = r#","error":"write /data/db.tmp: no space left on device""#;
+    let failed = running + &zap(2, "warn", "failed to defragment", error);
+    for (second, id) in [(600, "disk-full"), (90_000, "")] {
+        let log = failed.clone() + &zap(second, "info", "compact tree index", "");
+        assert_eq!(cause(&diagnose(log)), id);
+    }
+}

@@ -126,7 +126,7 @@ fn a_log_without_a_working_member_is_not_sound() {
     ] {
         let found = diagnose(&log);
         assert_eq!(found.verdict, Verdict::Unknown, "{log}");
-        assert!(found.notes[0].text.contains("shows a working member"));
+        assert!(found.notes[0].text.contains("Save a longer log"));
     }
     let stopped = "Jan 15 08:09:00 n1 systemd[1]: k3s.service: Deactivated successfully.\n";
     let found =

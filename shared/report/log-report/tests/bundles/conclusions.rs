@@ -52,6 +52,7 @@ fn recovery_is_advised_only_if_a_majority_has_crashed() {
         outcome(&two),
         (Verdict::QuorumLost, vec![Unknown, Down, Down])
     );
+    assert!(one.text().contains("replace node ") && !two.text().contains("replace node "));
 }
 
 #[test]
