@@ -27,6 +27,7 @@ pub(crate) fn pointer(
         words.any(|it| it.split('=').next() == Some(wanted))
     };
     let line = |arguments| Plugin::Replace.line(arguments);
+    let undelete = line("undelete TYPE/NAME --from FILE");
     let restore = |typed: &str| {
         ShownError::usage(format!("there is no `{typed}`"))
             .with_hint(format!(
@@ -34,8 +35,7 @@ pub(crate) fn pointer(
                 line("recover --snapshot FILE")
             ))
             .with_hint(format!(
-                "to take only some objects from it, run `{}`",
-                line("undelete TYPE/NAME --from FILE")
+                "to take only some objects from it, run `{undelete}`"
             ))
     };
     let save = |typed: &str| {
@@ -46,7 +46,10 @@ pub(crate) fn pointer(
         "restore" => Some(restore("restore")),
         "snapshot" if has("restore") => Some(restore("snapshot restore")),
         "recover" if has("--from") => Some(restore("recover --from")),
-        "undelete" if has("--snapshot") => Some(restore("undelete --snapshot")),
+        "undelete" if has("--snapshot") => Some(
+            ShownError::usage("there is no `undelete --snapshot`")
+                .with_hint(format!("to take objects from a backup, run `{undelete}`")),
+        ),
         "backup" => Some(save("backup")),
         "snapshot" if has("save") => Some(save("snapshot save")),
         _ if is_other && command.find_subcommand(word).is_none() => Some(
@@ -84,6 +87,11 @@ mod tests {
         ] {
             assert!(hints(typed).unwrap().contains(right), "{typed}");
         }
+        assert!(
+            !hints("x undelete --snapshot a.db")
+                .unwrap()
+                .contains("recover")
+        );
         assert!(hints("x top").is_none() && hints("x typo").is_none());
     }
 }
