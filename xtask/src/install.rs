@@ -14,7 +14,7 @@ use cli::invocation::PLUGINS;
 use cli::output::Printer;
 use docker_inspect_run::NAMES as INSPECT_RUN;
 
-use crate::dist::krew::Krew;
+use crate::dist::{self, krew::Krew};
 
 /// Prefixes below which docker looks for plugins by itself
 /// (docker/cli, cli-plugins/manager/manager_unix.go), and zsh for completion.
@@ -126,29 +126,7 @@ fn default_prefix() -> Result<PathBuf, ShownError> {
 fn build(printer: Printer) -> Result<PathBuf, ShownError> {
     crate::helper_targets::add_missing(printer);
     printer.note("building the release binaries; this takes a few minutes");
-    let mut command = crate::cargo::cargo();
-    command
-        .current_dir(root())
-        .args(["build", "--release", "--locked"])
-        // Where this looks for them, whatever the developer has set.
-        .arg("--target-dir")
-        .arg(root().join("target"))
-        .env_remove("CARGO_BUILD_TARGET");
-    for package in [
-        "kubectl-etcd-health",
-        "kubectl-etcd-replace",
-        "docker-inspect-run",
-    ] {
-        command.args(["--package", package]);
-    }
-    let status = command
-        .status()
-        .map_err(|error| ShownError::failed("cargo could not be started").caused_by(error))?;
-    if status.success() {
-        Ok(root().join("target/release"))
-    } else {
-        Err(ShownError::failed("the build failed").with_hint("see cargo's output above"))
-    }
+    dist::build(&root(), &dist::host()?, &root().join("target"))
 }
 
 /// Writes beside and renames: a program that runs is never half a file.

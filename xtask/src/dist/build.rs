@@ -39,7 +39,7 @@ fn has_c_compiler(target: &str) -> bool {
 }
 
 /// The target of this machine's compiler.
-fn host() -> Result<String, ShownError> {
+pub fn host() -> Result<String, ShownError> {
     rustc_says(|line| line.strip_prefix("host: "))
 }
 
