@@ -212,6 +212,8 @@ impl EtcdError {
             };
         }
         match status.code() {
+            // tonic gives these the code of the HTTP/2 error, such as `Internal`.
+            _ if message.starts_with("h2 protocol error") => Self::broken(endpoint, call, message),
             Code::Unimplemented => server_error(ProbeErrorKind::Unsupported),
             // These come from hyper and tonic, such as "transport error" or "operation was canceled".
             Code::Unavailable | Code::Cancelled | Code::Unknown => {
@@ -342,5 +344,17 @@ impl Explain for EtcdError {
             _ => return None,
         };
         Some(hint.to_owned())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_protocol_error_is_not_an_answer_from_etcd() {
+        let status = tonic::Status::internal("h2 protocol error: http2 error");
+        let error = EtcdError::from_status("a:2379", "status", &status);
+        assert!(matches!(error, EtcdError::Broken { .. }), "{error}");
     }
 }
