@@ -62,7 +62,7 @@ fn a_compose_member_is_replaced() {
 fn a_single_container_and_its_limits() {
     let mut site = Engines::new("single", 1);
     let etcd = "$IMAGE etcd --data-dir /data --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://0.0.0.0:2379";
-    site.shell(0, &format!("docker network create own; docker run -d --network own --name my-etcd -v data:/data {etcd}"));
+    site.shell(0, &format!("docker network create own; docker run -d --restart always --network own --name my-etcd -v data:/data {etcd}"));
     wait_for(&site.user, "healthy", 1, "");
 
     // Both have the same URLs and ids, and the healthy one must not hide the other.
@@ -96,7 +96,7 @@ fn servers_with_the_same_ids_are_kept_apart() {
     let mut site = Engines::new("alike", 2);
     let engines = [0, 1].map(|node| format!("--docker-host {}", site.lab.node(node).docker_host()));
     for (node, engine) in engines.iter().enumerate() {
-        site.shell(node, "docker network create own; docker run -d --network own --name one -p 12379:2379 -v data:/data $IMAGE \
+        site.shell(node, "docker network create own; docker run -d --restart always --network own --name one -p 12379:2379 -v data:/data $IMAGE \
             etcd --data-dir /data --listen-client-urls http://0.0.0.0:2379 --advertise-client-urls http://0.0.0.0:2379");
         site.user.access.clone_from(engine);
         wait_for(&site.user, "healthy", 1, "");
