@@ -69,12 +69,24 @@ fn a_stopped_server_is_started(operator: &Operator) {
     operator.wait_until_active();
 }
 
-/// Without data and without `server`, it creates a cluster that has the ids of the old one. It hangs instead if the
-/// old leader reaches it before it has elected itself.
-fn the_wiped_first_server_rejoins(operator: &Operator, seconds_down: u32) {
-    // A leader that is elected after the wipe would send it the whole log, so it first gives up the leadership.
+/// Returns whether health names the wipe. A leader that is elected after the wipe sends the server the whole log
+/// instead, which leaves nothing to repair. A stalled disk can cause that election.
+fn wipe_the_first_server(operator: &Operator, seconds_down: u32) -> bool {
+    let field = |node, command, name| {
+        let fields = operator
+            .lab
+            .etcdctl(node)
+            .args(["endpoint", command, "-wfields"]);
+        let fields = fields.ok().ok()?;
+        fields
+            .lines()
+            .find(|it| it.starts_with(name))
+            .map(str::to_owned)
+    };
+    // The server gives up the leadership.
     operator.shell(0, "systemctl restart k3s");
     operator.wait_until_active();
+    let term = field(1, "status", "\"RaftTerm\"").unwrap();
     operator.shell(
         0,
         &format!("systemctl stop k3s; rm -r /var/lib/rancher/k3s/server/db; sleep {seconds_down}; systemctl start --no-block k3s"),
@@ -86,9 +98,20 @@ fn the_wiped_first_server_rejoins(operator: &Operator, seconds_down: u32) {
             let report = operator.health();
             let is_named = ids(&report).contains(&"split-cluster")
                 || report["findings"][0].to_string().contains("was wiped");
-            lab::require(is_named, format!("{:#}", report["findings"]))
+            let hashes = [0, 1].map(|node| field(node, "hashkv", "\"Hash\""));
+            let has_caught_up = report["quorum"]["healthy_voters"] == 3
+                && field(1, "status", "\"RaftTerm\"").is_some_and(|it| it != term)
+                && hashes[0].is_some()
+                && hashes[0] == hashes[1];
+            lab::require(is_named || has_caught_up, format!("{report:#}")).map(|()| is_named)
         },
-    );
+    )
+}
+
+/// Without data and without `server`, it creates a cluster that has the ids of the old one. It hangs instead if the
+/// old leader reaches it before it has elected itself.
+fn the_wiped_first_server_rejoins(operator: &Operator, seconds_down: u32) {
+    assert!((0..3).any(|_| wipe_the_first_server(operator, seconds_down)));
     let output = Output::of(&mut operator.command(REPLACE, "repair --ssh n2 --yes"));
     let text = output.text();
     println!("{text}");
