@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Builds `program/` as a static binary for every Linux architecture whose standard library is
-//! installed, for the crate to embed. It is not compressed, because every repair would have to unpack it.
+//! installed, for the crate to embed. Compression saves each plugin about 1 MB for each architecture.
 #![allow(clippy::print_stdout)]
 
 use std::error::Error;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
-use std::{env, fs};
+use std::{env, fs, io};
+
+use flate2::{Compression, write::DeflateEncoder};
 
 #[allow(dead_code)]
 #[path = "../helper/build.rs"]
@@ -46,8 +48,10 @@ fn main() -> Result<(), Box<dyn Error>> {
             build(triple, &target_dir).inspect_err(warn).ok()
         });
         let Some(binary) = built else { continue };
-        let path = out.join(format!("etcd-inspector-{architecture}"));
-        fs::copy(binary, &path)?;
+        let path = out.join(format!("etcd-inspector-{architecture}.deflate"));
+        let mut encoder = DeflateEncoder::new(fs::File::create(&path)?, Compression::default());
+        io::copy(&mut fs::File::open(binary)?, &mut encoder)?;
+        encoder.finish()?;
         writeln!(
             embedded,
             "    ({architecture:?}, include_bytes!({path:?})),"

@@ -3,6 +3,11 @@
 //! The static binary that checks etcd's files on a node, so that they need not be copied from it.
 //! `program/` holds its source and describes its commands.
 
+use std::io::Read as _;
+use std::sync::OnceLock;
+
+use flate2::bufread::DeflateDecoder;
+
 const EMBEDDED: &[(&str, &[u8])] = include!(concat!(env!("OUT_DIR"), "/embedded.rs"));
 
 /// The number of bytes of an ELF header that [`binary_for_elf_header`] needs.
@@ -21,14 +26,29 @@ pub fn binary_for_elf_header(header: &[u8]) -> Option<&'static [u8]> {
 
 /// The inspector for `x86_64` or `aarch64`, if this build has one.
 pub fn binary(architecture: &str) -> Option<&'static [u8]> {
-    Some(EMBEDDED.iter().find(|(name, _)| *name == architecture)?.1)
+    static UNPACKED: [OnceLock<Option<Vec<u8>>>; EMBEDDED.len()] =
+        [const { OnceLock::new() }; EMBEDDED.len()];
+    let index = EMBEDDED
+        .iter()
+        .position(|(name, _)| *name == architecture)?;
+    let unpack = || {
+        let mut bytes = Vec::new();
+        DeflateDecoder::new(EMBEDDED[index].1)
+            .read_to_end(&mut bytes)
+            .ok()?;
+        Some(bytes)
+    };
+    UNPACKED[index].get_or_init(unpack).as_deref()
+}
+
+/// Like [`binary`], but without the time for unpacking it.
+pub fn is_embedded(architecture: &str) -> bool {
+    EMBEDDED.iter().any(|(name, _)| *name == architecture)
 }
 
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod tests {
-    use std::io::Read as _;
-
     use super::*;
 
     #[test]
