@@ -2,11 +2,15 @@
 
 //! Compares a learner with a voter. A learner serves no hash, so this reads both at one revision.
 
+use std::time::Duration;
+
 use etcd_api::{EtcdClient, EtcdError, GetOptions};
 use top::{PageLimits, Pager};
 
-/// Up to this size, reading the values of both members takes a moment even over a slow link.
+/// Up to this size, reading the values of both members takes at most a minute even over a slow link.
 const SMALL_DATABASE_BYTES: i64 = 8 << 20;
+/// Each member's share of a link with 2 Mbit/s.
+const SLOWEST_BYTES_PER_SECOND: u64 = 128 << 10;
 const PAGE_LIMITS: PageLimits = PageLimits {
     widening: 4,
     keys: 5000,
@@ -60,6 +64,10 @@ pub async fn compare_learner(
     if !is_small && origin == Origin::Database {
         return Ok(LearnerData::Same);
     }
+    // etcd limits a page by keys, so one page can hold every value.
+    let page_bytes = bytes.min(SMALL_DATABASE_BYTES).unsigned_abs();
+    let transfer = Duration::from_secs(page_bytes / SLOWEST_BYTES_PER_SECOND);
+    let [learner, voter] = [learner, voter].map(|it| it.with_extra_time(transfer));
     let mut pager = Pager::new(PAGE_LIMITS, 0);
     while let Some(page) = pager.next_page() {
         let mut options = GetOptions::new()
