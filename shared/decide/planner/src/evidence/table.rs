@@ -69,12 +69,11 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
             "realpath",
             "sed",
             "systemctl daemon-reload",
-            "systemctl restart",
         ],
     ),
     (
         Test("etcd_procedures/systemd.rs", "expired_then_all_moved"),
-        &["diff", "systemctl stop"],
+        &["diff", "systemctl restart", "systemctl stop"],
     ),
     (
         Test(
