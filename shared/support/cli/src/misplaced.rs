@@ -27,9 +27,10 @@ pub(crate) fn pointer(
         words.any(|it| it.split('=').next() == Some(wanted))
     };
     let line = |arguments| Plugin::Replace.line(arguments);
+    let missing = |typed: &str| ShownError::usage(format!("there is no `{typed}`"));
     let undelete = line("undelete TYPE/NAME --from FILE");
     let restore = |typed: &str| {
-        ShownError::usage(format!("there is no `{typed}`"))
+        missing(typed)
             .with_hint(format!(
                 "to restore a backup, run `{}`",
                 line("recover --snapshot FILE")
@@ -39,15 +40,14 @@ pub(crate) fn pointer(
             ))
     };
     let save = |typed: &str| {
-        ShownError::usage(format!("there is no `{typed}`"))
-            .with_hint(format!("to save a backup, run `{}`", line("snapshot FILE")))
+        missing(typed).with_hint(format!("to save a backup, run `{}`", line("snapshot FILE")))
     };
     match word {
         "restore" => Some(restore("restore")),
         "snapshot" if has("restore") => Some(restore("snapshot restore")),
         "recover" if has("--from") => Some(restore("recover --from")),
         "undelete" if has("--snapshot") => Some(
-            ShownError::usage("there is no `undelete --snapshot`")
+            missing("undelete --snapshot")
                 .with_hint(format!("to take objects from a backup, run `{undelete}`")),
         ),
         "backup" => Some(save("backup")),
