@@ -25,10 +25,12 @@ fn etcd_container_guide() {
             --listen-peer-urls http://0.0.0.0:2380 --advertise-client-urls http://{1}:2379 \
             --listen-client-urls http://0.0.0.0:2379 --initial-cluster {cluster}", node.name, node.address));
     }
-    follow(
-        &site.user,
-        &wait_for(&site.user, "warning", 3, "restart-policy"),
-    );
+    for _ in site.lab.nodes() {
+        follow(
+            &site.user,
+            &wait_for(&site.user, "warning", 3, "restart-policy"),
+        );
+    }
     wait_for(&site.user, "healthy", 3, "");
     site.corrupt(1, "etcd", "/etcd-data");
     follow(&site.user, &wait_for(&site.user, "degraded", 3, "db-"));
