@@ -27,6 +27,8 @@ mod incidents {
         // A run is named after its process.
         settings.add_filter(r"(\d{8}T\d{6}Z-[a-z0-9-]+?)-\d+\b", "$1-PID");
         settings.add_filter(r" in \d+\.\d s\b", " in N s");
+        // A recovered cluster's id comes from a random token, which changes with unrelated code.
+        settings.add_filter(r"recover cluster [0-9a-f]{12,16}\b", "recover cluster ID");
         for (name, played) in results {
             settings.bind(|| insta::assert_snapshot!(name, played.transcript));
         }
