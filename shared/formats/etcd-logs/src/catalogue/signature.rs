@@ -272,6 +272,11 @@ impl Signature {
         matches!(self.group, 'A'..='C')
     }
 
+    /// Whether the signature concerns member and cluster IDs.
+    pub(crate) fn is_about_identity(&self) -> bool {
+        self.group == 'E'
+    }
+
     /// Whether etcd logs the message for any request that takes over 100 ms.
     pub(crate) fn is_slow_request(&self) -> bool {
         matches!(self.id.as_str(), "slow-apply" | "expensive-read")

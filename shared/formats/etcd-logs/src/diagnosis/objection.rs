@@ -8,8 +8,6 @@ use super::types::{Finding, LogDiagnosis};
 use crate::catalogue::{Catalogue, Signature};
 use crate::scan::{Hit, Scan};
 
-const IDENTITY_GROUP: char = 'E';
-
 /// Why a member should not be replaced.
 #[derive(Clone, Copy)]
 pub(super) enum Objection {
@@ -32,7 +30,7 @@ impl Objection {
             Some(Self::UnknownReason)
         } else {
             // A member with a wrong identity may have formed a cluster of its own by mistake.
-            (is_only_voter && signature.group != IDENTITY_GROUP).then_some(Self::OnlyVoter)
+            (is_only_voter && !signature.is_about_identity()).then_some(Self::OnlyVoter)
         }
     }
 
@@ -74,7 +72,7 @@ impl Catalogue {
         let node = Plugin::Replace.line("node ");
         for finding in diagnosis.current_findings_mut() {
             if self.get(&finding.id).is_some_and(advises_replacement)
-                && (finding.command.as_ref()).is_some_and(|it| it.starts_with(&node))
+                && (finding.command.as_ref()).is_none_or(|it| it.starts_with(&node))
             {
                 Objection::NoQuorum.replace_advice(finding);
             }

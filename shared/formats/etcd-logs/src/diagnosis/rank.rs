@@ -35,7 +35,7 @@ pub(super) fn is_symptom_of(other: &Signature, cause: &Signature) -> bool {
     let is_file_damage =
         |s: &Signature| matches!(s.group, 'A'..='D') && s.rank < FIRST_SLOWNESS_RANK;
     let is_same_topic = (is_file_damage(other) && is_file_damage(cause))
-        || (other.group == 'E' && cause.group == 'E')
+        || (other.is_about_identity() && cause.is_about_identity())
         || (TLS_RANKS.contains(&other.rank) && TLS_RANKS.contains(&cause.rank));
     let is_declared_symptom = other.echo || other.explained_by.contains(&cause.id);
     let is_consequence = CONSEQUENCE_RANKS.contains(&other.rank) && cause.rank <= other.rank;

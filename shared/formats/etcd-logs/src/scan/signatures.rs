@@ -25,8 +25,6 @@ use crate::wrapper::{Producer, concerns_start, is_etcd_source, names_etcd, names
 /// Of several matching signatures, the one with the lowest `rank` is the cause. A fatal signature with a rank
 /// up to this value always ends etcd, whatever the line's log level.
 const MAX_EXIT_RANK: u8 = 20;
-/// The catalogue's group of signatures about member and cluster IDs.
-const IDENTITY_GROUP: char = 'E';
 /// The catalogue's group of signatures about TLS, the network and the operating system.
 const NETWORK_GROUP: char = 'I';
 const MAX_PANICS_PER_RUN: usize = 4;
@@ -312,7 +310,7 @@ impl Scanner<'_> {
             if signature.id == NO_LEADER {
                 self.run.leadership.mark_leaderless(self.time);
             }
-            if signature.group == IDENTITY_GROUP {
+            if signature.is_about_identity() {
                 self.record_member_and_cluster_ids(signature, record);
             }
             let tallies = if is_stale_probe {

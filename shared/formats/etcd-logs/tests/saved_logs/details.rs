@@ -169,6 +169,17 @@ fn the_only_voter_is_recovered_and_not_replaced() {
 }
 
 #[test]
+fn no_member_is_replaced_without_a_quorum() {
+    let alarm = zap(2, "warn", "etcdserver: corrupt cluster", "");
+    for fault in [crash(2), alarm] {
+        let mut diagnosis = diagnose(start(0, "n1", "3.5.16") + &ready(1) + &fault);
+        catalogue().unwrap().assume_lost_quorum(&mut diagnosis);
+        let remedy = diagnosis.cause.unwrap().remedy;
+        assert!(remedy.ends_with("restore the quorum first."), "{remedy}");
+    }
+}
+
+#[test]
 fn the_only_voter_is_not_replaced_for_its_raft_state_unless_another_member_has_led() {
     let command_after = |lines: &str| {
         let log = start(0, "n1", "3.5.16")
