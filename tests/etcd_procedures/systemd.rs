@@ -113,6 +113,9 @@ pub fn one_moved_then_restored_separately() {
     assert_eq!(lab.shell(1, &files).unwrap().trim(), "etcd:640");
     operator.assert_evidence("one_moved_then_restored_separately");
     assert!(report.contains("old address again"));
+    // It had exited, and only the next step compares its data with the cluster's.
+    assert!(report.contains("leave a member stopped"));
+    operator.follow("process-exited");
     assert_whole(&lab, &operator, &keys);
     assert_eq!(writers.stop().missing(lab.etcdctl(1)).unwrap(), [""; 0]);
 
