@@ -234,4 +234,5 @@ pub fn the_only_member_moved() {
         Some(0)
     );
     assert_whole(&lab, &operator, &keys);
+    operator.assert_evidence("the_only_member_moved");
 }

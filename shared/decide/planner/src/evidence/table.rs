@@ -73,7 +73,11 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
     ),
     (
         Test("etcd_procedures/systemd.rs", "expired_then_all_moved"),
-        &["diff", "systemctl restart", "systemctl stop"],
+        &["diff", "systemctl stop"],
+    ),
+    (
+        Test("etcd_procedures/systemd.rs", "the_only_member_moved"),
+        &["systemctl restart"],
     ),
     (
         Test(
