@@ -77,6 +77,7 @@ pub fn systemd() {
     );
     for (setting, phrase) in [
         ("KEY_FILE=/etc/etcd/missing.pem", "do not restart it"),
+        ("KEY_FILE=/etc/etcd/missing.pem", "(cannot-start)"),
         ("FORCE_NEW_CLUSTER=true", "remove all other members"),
         (
             "DATA_DIR=/var/lib/etcd/other",
@@ -102,13 +103,18 @@ pub fn systemd() {
     assert_eq!(files(), before);
 
     data.assert_repairs("/registry/", || {
-        // This setting takes effect at the next start, which then fails.
-        shell(2, "echo ETCD_HEARTBEAT_INTERVAL=never >> /etc/default/etcd");
+        // No check can predict that etcd fails to start with this limit.
+        let limit = format!("{unit}.d/limit.conf");
+        let text = "[Service]\\nLimitNOFILE=8\\n";
+        shell(
+            2,
+            &format!("mkdir -p {unit}.d; printf '{text}' > {limit}; systemctl daemon-reload"),
+        );
         user.expect(&raise, 1, &["To resume it", "To roll it back"]);
         assert!(data.has_alarm());
         user.expect_replace("defrag --yes", REFUSED, &["an unfinished run"]);
         user.expect(&raise_to("3GiB"), REFUSED, &["an unfinished run"]);
-        shell(2, "sed -i '$d' /etc/default/etcd");
+        shell(2, &format!("rm {limit}; systemctl daemon-reload"));
         let is_back = || {
             lab.shell(2, "systemctl show -p ActiveState etcd | grep =activ")
                 .is_ok()

@@ -62,14 +62,11 @@ impl Defrag {
         let sentence = format!("the node of {name} was not reached, or shows no etcd process");
         let remedy =
             "Check the login to that node, or name it with another `--ssh` or `--docker-host`.";
-        self.refuse_with_health_command(Refusal::new(RefusalId::NodeUnreachable, sentence, remedy))
-    }
-
-    fn refuse_with_health_command<T>(&self, refusal: Refusal) -> Result<T, Failure> {
+        let refusal = Refusal::new(RefusalId::NodeUnreachable, sentence, remedy);
         refuse(refusal.with_commands([self.context.options.health_command()]))
     }
 
-    /// Refuses a change that the operator can still make by hand, unlike `refuse_unsafe_restart`.
+    /// Refuses a change that the operator can still make by hand, unlike `unsafe_restart`.
     fn refuse_automatic_change<T>(&self, why: &str) -> Result<T, Failure> {
         refuse(self.view().cannot_raise_quota(self.quota.bytes, why))
     }
@@ -106,7 +103,7 @@ impl Defrag {
         } else {
             return Ok(node_view);
         };
-        self.refuse_unsafe_restart(voter, hazard)
+        refuse(self.unsafe_restart(voter, hazard))
     }
 
     /// Scripts know an unsafe restart of this operation as `cannot-raise-quota`.
@@ -122,10 +119,11 @@ impl Defrag {
         failure
     }
 
-    fn refuse_unsafe_restart<T>(&self, voter: &Voter, why: &str) -> Result<T, Failure> {
+    fn unsafe_restart(&self, voter: &Voter, why: &str) -> Refusal {
         let sentence = format!("{} cannot be restarted safely: {why}", voter.target.name);
         let remedy = "Correct that first, and do not restart it until then.";
-        self.refuse_with_health_command(Refusal::new(RefusalId::CannotRaiseQuota, sentence, remedy))
+        Refusal::new(RefusalId::CannotRaiseQuota, sentence, remedy)
+            .with_commands([self.context.options.health_command()])
     }
 
     /// Extends `check_safe_to_start` for a running member, which must come back as it is now.
@@ -135,18 +133,24 @@ impl Defrag {
         node: &ReachedNode,
     ) -> Result<NodeView, Failure> {
         let (node_view, view) = (self.check_safe_to_start(voter, node).await?, self.view());
-        // This comes before the obstacles, because some of them advise a manual restart.
         let checked =
             restart::check_return(&self.context, &view, &voter.target, node, &node_view).await;
-        checked.map_err(Self::to_quota_refusal)?;
+        let mut refusals = match checked.map_err(Self::to_quota_refusal) {
+            Ok(_) => Vec::new(),
+            Err(Failure::Refused(refusals)) => refusals,
+            Err(failure) => return Err(failure),
+        };
         let mut obstacles = Vec::from_iter(&node_view.obstacles);
         obstacles.retain(|obstacle| !DATA_MOVE_OBSTACLES.contains(&obstacle.refusal));
-        // Prefer an obstacle that also rules out a manual restart.
-        for obstacle in &obstacles {
-            if !MANUAL_CHANGE_OBSTACLES.contains(&obstacle.refusal) {
-                return self.refuse_unsafe_restart(voter, &describe_obstacle(obstacle));
-            }
+        // A missing certificate is also `cannot-start`, and scripts know it by either id.
+        if let Some(obstacle) = obstacles
+            .iter()
+            .find(|it| !MANUAL_CHANGE_OBSTACLES.contains(&it.refusal))
+        {
+            refusals.push(self.unsafe_restart(voter, &describe_obstacle(obstacle)));
         }
+        // This comes first, because the other obstacles advise a manual restart.
+        Failure::check_refusals(refusals)?;
         if let Some(obstacle) = obstacles.first() {
             return self.refuse_automatic_change(&describe_obstacle(obstacle));
         }
