@@ -124,7 +124,12 @@ impl Roster {
 
     /// Whether a quorum is impossible without the voters whose state satisfies `is_lost`.
     pub(super) fn lacks_quorum_without(&self, is_lost: impl Fn(SavedState) -> bool) -> bool {
+        // A start that fails early logs no ID, so its writer counts as a voter whose state is unknown.
+        let without_id = self.possible_voters().filter(|it| !it.is_voter);
+        let lost_without_id = without_id.filter(|it| is_lost(it.state)).count();
+        let unknown = self.voters().filter(|it| it.state == SavedState::Unknown);
         let remaining = self.voters().filter(|it| !is_lost(it.state)).count();
+        let remaining = remaining.saturating_sub(lost_without_id.min(unknown.count()));
         // Without a member list, assume at least three voters, and that the unseen ones are working.
         let unseen = if self.is_complete {
             0

@@ -56,6 +56,26 @@ fn recovery_is_advised_only_if_a_majority_has_crashed() {
 }
 
 #[test]
+fn a_leader_is_outdated_by_crashes_that_logged_no_member_id() {
+    let shows_leader = |crashed: &[&str]| {
+        let mut files = HEALTHY.logs("@.log")[..1].to_vec();
+        let crash = last_line("fatal", "walpb: crc mismatch");
+        for name in crashed {
+            let start = last_line("info", "starting an etcd server");
+            let start = start.replace('}', &format!(r#","name":"{name}"}}"#));
+            files.push(file(&format!("{name}.log"), start + &crash));
+        }
+        diagnose_files(&files)
+            .unwrap()
+            .cluster
+            .unwrap()
+            .shows_leader
+    };
+    assert!(shows_leader(&["m2"]));
+    assert!(!shows_leader(&["m2", "m3"]));
+}
+
+#[test]
 fn the_log_of_a_killed_member_is_not_sound() {
     let report = diagnose_files(&ONE_LOST.logs("@.log")).unwrap();
     assert!(
