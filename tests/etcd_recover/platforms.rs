@@ -16,13 +16,12 @@ pub fn operator(lab: &ServiceLab) -> Operator {
     Operator::new(vec![format!("--ssh=ubuntu@{}", lab.node(0).address)], ssh)
 }
 
-/// Takes the first member's key away for one recovery.
-fn fail_to_start_and_roll_back(user: &Operator, key: &Path) {
+/// Takes the first member's key away, which gets a recovery refused. `fail` then has to make one fail.
+fn fail_to_start_and_roll_back(user: &Operator, key: &Path, fail: impl FnOnce(&[&str])) {
     fs::rename(key, key.with_extension("away")).unwrap();
     let recover = ["recover", "--yes", &etcdutl()];
     user.expect(&recover, 3, "would-fail");
-    let insisting = [&recover[..], &["--even-if-would-fail", "--wait=30s"]].concat();
-    user.expect(&insisting, 1, "To roll it back");
+    fail(&[&recover[..], &["--even-if-would-fail", "--wait=30s"]].concat());
     user.expect(&["rollback", "--yes"], 0, "rolled back");
     fs::rename(key.with_extension("away"), key).unwrap();
 }
@@ -45,7 +44,9 @@ pub fn systemd() {
     user.kill_at(&recover, &step("choose", false));
     user.expect(&["rollback", "--yes"], 0, "rolled back");
     let key = lab.node(0).host_path("/etc/etcd/pki/member-key.pem");
-    fail_to_start_and_roll_back(&user, &key);
+    fail_to_start_and_roll_back(&user, &key, |insisting| {
+        user.expect(insisting, 1, "To roll it back");
+    });
     lab.shell(0, "systemctl restart --no-block etcd").unwrap();
     let recover = [&recover[..], &["--even-if-would-fail"]].concat();
     user.kill_at(&recover, &step("replay", false));
@@ -166,7 +167,15 @@ pub fn kubeadm() {
     let manifest = lab.node(0).host_path("/etc/kubernetes/manifests/etcd.yaml");
     let original = fs::read(&manifest).unwrap();
     let key = lab.node(0).host_path("/etc/kubernetes/pki/etcd/peer.key");
-    fail_to_start_and_roll_back(&user, &key);
+    fail_to_start_and_roll_back(&user, &key, |insisting| {
+        // No flag stops a member that responds and could not return, so the key has to vanish later.
+        user.expect(insisting, 3, "cannot-start");
+        fs::rename(key.with_extension("away"), &key).unwrap();
+        user.kill_at(insisting, &step("swap", false));
+        fs::rename(&key, key.with_extension("away")).unwrap();
+        let resume = ["resume", "--even-if-would-fail", "--wait=30s"];
+        user.expect(&resume, 1, "To roll it back");
+    });
     assert!(fs::read(&manifest).unwrap() == original);
 
     // The restarted first member answers nothing, and its configuration names no other node.
