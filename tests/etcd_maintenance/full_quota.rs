@@ -38,7 +38,9 @@ pub fn follow_printed_commands(lab: &Lab) {
             .then(|| text.clone())
             .ok_or(text)
     });
-    let refusal = user.expect_replace("defrag --yes", 3, &["(over-quota)", "scan-operator"]);
+    user.expect_replace("defrag --yes", 3, &["(no-snapshot)"]);
+    let anyway = "defrag --yes --even-if-no-snapshot";
+    let refusal = user.expect_replace(anyway, 3, &["(over-quota)", "scan-operator"]);
     let raise = printed(&refusal, "defrag --quota").unwrap();
     assert_eq!(printed(&report, "defrag").unwrap(), raise);
 

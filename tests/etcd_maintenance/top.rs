@@ -33,9 +33,14 @@ pub fn assert_counted(report: &Value, data: &Data<'_>, prefix: &str) {
     let found = lab::items(&report["resources"])
         .find(|it| it["prefix"] == prefix)
         .unwrap();
-    assert_eq!(
-        json!([found["objects"], found["current_bytes"]]),
-        json!([keys.len(), bytes])
+    assert_eq!(found["objects"], keys.len());
+    // A busy machine counts as a slow link, over which each size is a rounded mean.
+    let is_slow = report["notes"].to_string().contains("The link is slow");
+    let rounding = if is_slow { 2 * keys.len() as u64 } else { 0 };
+    let counted = found["current_bytes"].as_u64().unwrap();
+    assert!(
+        counted.abs_diff(bytes as u64) <= rounding,
+        "{counted} {bytes}"
     );
 }
 
