@@ -61,8 +61,8 @@ const CASES: &[Case] = &[
 /// that is already running.
 #[test]
 fn scenarios() {
-    let selection =
-        std::env::var("ETCD_STATEFULSET_CASES").unwrap_or_else(|_| "corrupt-tls".to_owned());
+    let selection = std::env::var("ETCD_STATEFULSET_CASES")
+        .unwrap_or_else(|_| "corrupt-tls,corrupt-chart9".to_owned());
     let lab = match std::env::var("ETCD_STATEFULSET_LAB") {
         Ok(name) => Lab::open(&LabSpec::default_root(), &name),
         Err(_) => Lab::temporary(LabSpec::for_stateful_sets("sets", 1)),

@@ -15,6 +15,7 @@ use crate::pods::{ContainerRef, exec_pipe};
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// Stores `$1` bytes of input as the program `$0`.
 const RECEIVE: &str = include_str!("shell_receive.sh");
+const START_AND_DELETE: &str = r#"exec 3<"$0"; rm "$0"; exec /proc/self/fd/3 agent"#;
 
 /// Runs the helper in a container without changing the pod. Its file in `/tmp` is deleted as it starts.
 pub async fn connect_with_shell(
@@ -23,14 +24,11 @@ pub async fn connect_with_shell(
     helper: &[u8],
 ) -> io::Result<Arc<dyn Machine>> {
     let path = format!("/tmp/.kubectl-etcd-helper-{}", std::process::id());
-    install(
-        target,
-        container,
-        helper,
-        &path,
-        r#"exec 3<"$0"; rm "$0"; exec /proc/self/fd/3 agent"#,
-    )
-    .await
+    install(target, container, helper, &path, START_AND_DELETE).await
+}
+
+fn script(start: &str) -> String {
+    format!("{RECEIVE}\n{start}")
 }
 
 /// Writes the helper to `path`, and connects to the agent that the shell command `start` runs.
@@ -41,7 +39,7 @@ pub(super) async fn install(
     path: &str,
     start: &str,
 ) -> io::Result<Arc<dyn Machine>> {
-    let (script, length) = (format!("{RECEIVE}; {start}"), helper.len().to_string());
+    let (script, length) = (script(start), helper.len().to_string());
     let stream = exec_pipe(
         target,
         container,
@@ -60,4 +58,27 @@ pub(super) async fn install(
         .await
     })
     .await?
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::fs::{self, File};
+    use std::process::Command;
+
+    #[test]
+    fn a_shell_receives_starts_and_deletes_the_program() {
+        let directory = tempfile::tempdir().unwrap();
+        let [input, path] = ["input", "helper"].map(|name| directory.path().join(name));
+        let program = "#!/bin/sh\necho \"$1\"\n";
+        fs::write(&input, program).unwrap();
+        let output = Command::new("sh")
+            .args(["-c", &super::script(super::START_AND_DELETE)])
+            .arg(&path)
+            .arg(program.len().to_string())
+            .stdin(File::open(input).unwrap())
+            .output()
+            .unwrap();
+        assert_eq!(output.stdout, b"agent\n", "{output:?}");
+        assert!(!path.exists());
+    }
 }
