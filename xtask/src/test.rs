@@ -10,7 +10,7 @@ use cli::output::Printer;
 use lab::{Lab, LabSpec, setup};
 use serde_json::Value;
 
-use crate::cargo::{cargo, tool};
+use crate::cargo::{BUILD_TESTS, cargo, tool};
 use crate::setup::Setup;
 
 /// Prefixes of the variables that name the user's own clusters and engines.
@@ -65,8 +65,7 @@ impl Test {
         std::thread::scope(|scope| {
             // Arguments may select fewer suites. If the build fails, the runner's own build fails too.
             if self.args.is_empty() {
-                let build = ["test", "--workspace", "--features=lab", "--no-run"];
-                scope.spawn(move || cargo().args(build).status());
+                scope.spawn(|| cargo().args(BUILD_TESTS).status());
             }
             Setup::everything().run(printer)
         })

@@ -10,6 +10,7 @@ use cli::output::Printer;
 
 use super::entries::{ENTRIES, Entry};
 use super::filters;
+use crate::cargo::BUILD_TESTS;
 
 /// `cargo xtask soak`
 #[derive(Debug, Args)]
@@ -31,6 +32,11 @@ impl Soak {
             return Ok(ExitCode::SUCCESS);
         }
         let chosen = chosen(&self.names)?;
+        // For one suite, cargo builds only the plugin of its package, and the others could be outdated.
+        if chosen.iter().any(|entry| entry.is_lab()) && !cargo(&BUILD_TESTS, &[])? {
+            return Err(ShownError::failed("the tests do not build")
+                .with_hint("correct the errors above, and run the entry again"));
+        }
         for entry in &chosen {
             filters::check(entry)?;
         }

@@ -22,6 +22,11 @@ enum Cargo {
 }
 
 impl Entry {
+    /// Whether it runs a lab suite.
+    pub fn is_lab(&self) -> bool {
+        matches!(self.cargo, Lab(_))
+    }
+
     /// The words after `cargo`.
     pub fn arguments(&self) -> Vec<&'static str> {
         let (prefix, rest) = match self.cargo {
