@@ -175,6 +175,13 @@ impl<'a> Site<'a> {
             .kubectl()
             .within(PATIENCE)
             .call(["rollout", "status", "statefulset", "etcd"]);
+        // The last pod can be ready during its script's trial run of etcd, which the script then stops.
+        if self.set.shape == Shape::Chart12 {
+            lab::eventually("the end of the start script", || {
+                let log = self.kubectl("logs etcd-0 -c etcd");
+                require(log.contains("** Starting etcd **"), log)
+            });
+        }
         self.set.wait_healthy().unwrap();
         self.user.expect_health("--fail-on degraded", 0, &[]);
     }
