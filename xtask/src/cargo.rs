@@ -2,9 +2,6 @@
 
 use std::process::Command;
 
-/// Builds every test, and every program that a test runs.
-pub const BUILD_TESTS: [&str; 4] = ["test", "--workspace", "--features=lab", "--no-run"];
-
 /// What `cargo run` tells this program about itself.
 const OWN: &[&str] = &["CARGO_MANIFEST_", "CARGO_PKG_"];
 

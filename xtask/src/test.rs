@@ -10,8 +10,11 @@ use cli::output::Printer;
 use lab::{Lab, LabSpec, setup};
 use serde_json::Value;
 
-use crate::cargo::{BUILD_TESTS, cargo, tool};
+use crate::cargo::{cargo, tool};
 use crate::setup::Setup;
+
+/// Builds every test, and every program that a test runs.
+pub const BUILD_TESTS: [&str; 4] = ["test", "--workspace", "--features=lab", "--no-run"];
 
 /// Prefixes of the variables that name the user's own clusters and engines.
 const USER_VARIABLES: &[&str] = &["KUBECONFIG", "DOCKER_", "ETCDCTL_"];

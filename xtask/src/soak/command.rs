@@ -10,7 +10,7 @@ use cli::output::Printer;
 
 use super::entries::{ENTRIES, Entry};
 use super::filters;
-use crate::cargo::BUILD_TESTS;
+use crate::test::BUILD_TESTS;
 
 /// `cargo xtask soak`
 #[derive(Debug, Args)]
