@@ -18,6 +18,9 @@ erase_and_join() {
 }
 
 if [ "${0##*/}" = prestop.sh ]; then
+    # Like the real hook, this asks only the others. A member that removes itself can stop before it responds.
+    STAND_IN_ENDPOINTS=$(IFS=,; for url in $STAND_IN_ENDPOINTS; do [ "${url#*//"$ETCD_NAME".}" != "$url" ] || printf %s, "$url"; done)
+    STAND_IN_ENDPOINTS=${STAND_IN_ENDPOINTS%,}
     peers member remove "$(cat "$data/member_id")" >"$removal"
     exit
 fi
