@@ -66,6 +66,8 @@ jobs:
         with:
           # The released commits are built from the history.
           fetch-depth: 0
+      - if: matrix.task == 'soak helper-arm64' || matrix.task == 'soak workstations'
+        run: rustup target add aarch64-unknown-linux-musl x86_64-pc-windows-gnu aarch64-apple-darwin
       - name: Run as root, because the lab creates namespaces and engines
         run: >-
           sudo --preserve-env=HOME,CARGO_HOME,RUSTUP_HOME

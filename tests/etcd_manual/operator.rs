@@ -115,7 +115,8 @@ impl<'a> Operator<'a> {
     /// state is steady, and returns whether it changed any data.
     pub fn follow_reports(&mut self, write: impl FnOnce() -> bool) -> Vec<String> {
         let (mut seen, mut followed) = (Vec::new(), Vec::new());
-        let mut latest = Some(self.steady_report(|_| false)).filter(|_| !write());
+        let first = self.steady_report(|_| false);
+        let mut latest = (!write()).then_some(first);
         loop {
             let report = until("a healthy report or new advice", EFFECT, || {
                 let report = latest.take().map_or_else(|| self.report(), Ok)?;

@@ -266,7 +266,7 @@ type Failure = Box<dyn std::error::Error + Send + Sync>;
 impl End {
     fn of(lab: &Lab, number: usize, socket: PathBuf) -> Self {
         let node = lab.node(number);
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(net::crypto_provider());
         let chain = |path: PathBuf| vec![CertificateDer::from_pem_file(path).unwrap()];
         let key = |path: PathBuf| PrivateKeyDer::from_pem_file(path).unwrap();
         let protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];

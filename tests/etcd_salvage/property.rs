@@ -310,7 +310,7 @@ pub fn check(name: &str, recorded: &Recorded) {
     let run = |seed: u64| {
         let mut random = Rng::with_seed(salt << 32 | seed);
         let (case, harms) = damaged(recorded, &mut random);
-        let etcd = Some(recorded.release).filter(|_| random.u8(..8) > 0);
+        let etcd = (random.u8(..8) > 0).then_some(recorded.release);
         judge(recorded, &case, &harms, etcd).unwrap_or_else(|violation| {
             // The same seed gives slightly different files each time, so these are kept.
             for backup in case.inputs.iter().filter(|input| input.is_file()) {

@@ -15,7 +15,8 @@ const SOFT_LIMIT: &str = "--nofile=256:";
 fn the_plugins_and_the_quick_tests_compile() {
     // Nothing is linked, so the C compiler only has to succeed.
     run(cargo(
-        "check --locked --keep-going --workspace --all-targets --target aarch64-apple-darwin",
+        "check --locked --keep-going --workspace --all-targets",
+        "aarch64-apple-darwin",
     )
     .env("CC_aarch64_apple_darwin", "true")
     .env("AR_aarch64_apple_darwin", "true"));

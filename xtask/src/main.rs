@@ -10,8 +10,6 @@ mod deny;
 mod dist;
 mod docs;
 mod fuzz;
-#[cfg(test)]
-mod headers;
 mod helper_targets;
 mod install;
 mod lab;
@@ -20,6 +18,8 @@ mod layers;
 mod record;
 mod setup;
 mod soak;
+#[cfg(test)]
+mod source_rules;
 mod test;
 #[cfg(test)]
 mod workflows;

@@ -64,13 +64,13 @@ impl Test {
     }
 
     /// A first set-up mostly waits for downloads, so the tests are compiled meanwhile.
-    fn set_up(&self, printer: Printer) -> Result<ExitCode, ShownError> {
+    fn set_up(&self, printer: Printer) -> Result<(), ShownError> {
         std::thread::scope(|scope| {
             // Arguments may select fewer suites. If the build fails, the runner's own build fails too.
             if self.args.is_empty() {
                 scope.spawn(|| cargo().args(BUILD_TESTS).status());
             }
-            Setup::everything().run(printer)
+            Setup::everything().run(printer).map(drop)
         })
     }
 

@@ -28,8 +28,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     helper::watch_installed_targets();
     let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
     // The build takes a minute, so clippy, the tests and the release share it. OUT_DIR is
-    // TARGET/PROFILE/build/PACKAGE/out.
-    let target_dir = out.ancestors().nth(4).unwrap_or(&out).join("inspector");
+    // below TARGET/PROFILE/build, at a depth that cargo does not promise.
+    let build_dir = out.ancestors().find(|path| path.ends_with("build"));
+    let target_dir = build_dir.and_then(|path| path.parent()?.parent());
+    let target_dir = target_dir.unwrap_or(&out).join("inspector");
     let mut embedded = String::from("&[\n");
     for (architecture, triples) in helper::TARGETS {
         // The musl target is listed last. Its binary is smaller and needs no C toolchain.

@@ -314,7 +314,7 @@ impl Site for Simulated {
             let node = nodes
                 .find(|it| destination.ends_with(&it.to_string()))
                 .unwrap();
-            let output = world().run(node, rest.strip_prefix(&["sudo"]).unwrap_or(rest));
+            let output = world().run(node, rest.trim_prefix(&["sudo"]));
             let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
             return Some(Output {
                 text,

@@ -43,7 +43,7 @@ pub fn host() -> Result<String, ShownError> {
     rustc_says(|line| line.strip_prefix("host: "))
 }
 
-/// The compiler, as `rustc 1.95.0 (59807616e 2026-04-14)`: who builds the same commit with the same
+/// The compiler, as `rustc 1.100.1 (20ddd0171 2026-11-25)`: who builds the same commit with the same
 /// one gets the same bytes.
 pub fn compiler() -> Result<String, ShownError> {
     rustc_says(|line| line.starts_with("rustc ").then_some(line))
@@ -75,7 +75,6 @@ pub fn is_installed(triple: &str) -> bool {
 /// # Errors
 /// They do not build.
 pub fn build(root: &Path, target: &str, target_dir: &Path) -> Result<PathBuf, ShownError> {
-    check_compiler(&compiler()?, target)?;
     let mut command = crate::cargo::cargo();
     command
         .current_dir(root)
@@ -132,32 +131,9 @@ fn flags(root: &Path, target: &str) -> Vec<String> {
     flags
 }
 
-/// Earlier releases of Rust bundle musl 1.2.3, which ignores packed relocations, so the binary would crash.
-fn check_compiler(compiler: &str, target: &str) -> Result<(), ShownError> {
-    let minor = compiler
-        .split('.')
-        .nth(1)
-        .and_then(|it| it.parse::<u32>().ok());
-    if target.ends_with("-musl") && minor < Some(93) {
-        return Err(ShownError::failed(format!(
-            "the static build needs Rust 1.93 or later, but this is {compiler}"
-        ))
-        .with_hint("run `rustup update stable`"));
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_the_static_build_needs_a_newer_compiler() {
-        let (old, new) = ("rustc 1.92.0", "rustc 1.93.0");
-        assert!(check_compiler(old, "x86_64-unknown-linux-musl").is_err());
-        assert!(check_compiler(new, "x86_64-unknown-linux-musl").is_ok());
-        assert!(check_compiler(old, "x86_64-unknown-linux-gnu").is_ok());
-    }
 
     #[test]
     fn only_a_static_program_has_packed_relocations() {

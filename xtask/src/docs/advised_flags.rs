@@ -97,8 +97,8 @@ fn wrong_advice(
     let mut wrong = Vec::new();
     for line in code.lines() {
         let parts = Vec::from_iter(line.split('`'));
-        for pair in parts.chunks_exact(2) {
-            let (before, span) = (pair[0].to_lowercase(), pair[1]);
+        for &[before, span] in parts.as_chunks().0 {
+            let before = before.to_lowercase();
             // These are printed only to a user who gave the flag.
             if ["omit ", "without ", "leave "]
                 .iter()

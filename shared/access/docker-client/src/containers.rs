@@ -119,7 +119,7 @@ impl Engine {
 }
 
 fn inspect_path(container: &str) -> Result<String, EngineError> {
-    let name = container.strip_prefix('/').unwrap_or(container);
+    let name = container.trim_prefix('/');
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-');
     // No container has such a name, and "..", "/" or "" would address a different API route.
     if !name.starts_with(|c: char| c.is_ascii_alphanumeric()) || !name.chars().all(is_allowed) {
@@ -135,7 +135,7 @@ fn find_id_by_name<'a>(list: &'a [Value], name: &str) -> Option<&'a str> {
     let is_named = |container: &&Value| {
         let names = container.get("Names").and_then(Value::as_array);
         let mut names = names.into_iter().flatten().filter_map(Value::as_str);
-        names.any(|listed| listed.strip_prefix('/').unwrap_or(listed) == name)
+        names.any(|listed| listed.trim_prefix('/') == name)
     };
     list.iter().find(is_named)?.get("Id")?.as_str()
 }

@@ -60,7 +60,7 @@ impl DockerHost {
             "unix" if rest.starts_with('/') => Ok(Self::Unix { path: rest.into() }),
             "unix" => Err(invalid("a unix socket needs an absolute path")),
             "tcp" | "http" | "https" => {
-                let rest = rest.strip_suffix('/').unwrap_or(rest);
+                let rest = rest.trim_suffix('/');
                 if rest.contains('/') {
                     return Err(invalid("a path after the port is not supported"));
                 }

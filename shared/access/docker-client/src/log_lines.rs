@@ -78,8 +78,8 @@ impl LineAssembler {
     /// Appends `piece` to the stream's unfinished line, or else starts a new line with it.
     fn add_fragment(&mut self, stream: LogStream, piece: &str) {
         let ends_line = piece.ends_with('\n');
-        let piece = piece.strip_suffix('\n').unwrap_or(piece);
-        let piece = piece.strip_suffix('\r').unwrap_or(piece);
+        let piece = piece.trim_suffix('\n');
+        let piece = piece.trim_suffix('\r');
         let (time, text) = split_time(piece);
         let unfinished = match stream {
             LogStream::Stdout => &mut self.unfinished_stdout,

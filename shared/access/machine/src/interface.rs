@@ -77,7 +77,7 @@ impl dyn Machine + '_ {
         if bytes.len() as u64 > MAX_FILE_BYTES {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
-        Ok(String::from_utf8_lossy(&bytes).into_owned())
+        Ok(String::from_utf8_lossy_owned(bytes))
     }
 
     /// Resolves a host name on the machine with `getent`, because the helper has no resolver.

@@ -34,7 +34,7 @@ impl Disk for &(dyn Machine + '_) {
         Ok(if found.is_file() {
             Stat::File {
                 bytes: found.size_bytes,
-                modified: found.modified().into(),
+                modified: found.modified().try_into().map_err(io::Error::other)?,
             }
         } else if found.is_directory() {
             Stat::Directory

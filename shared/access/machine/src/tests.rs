@@ -67,7 +67,7 @@ async fn files_are_written_listed_and_read() {
         let metadata = machine.metadata(&link).await.unwrap();
         let modified = fs::metadata(&file).unwrap().modified().unwrap();
         assert!(metadata.is_file());
-        assert_eq!(modified, std::time::SystemTime::from(metadata.modified()));
+        assert_eq!(metadata.modified(), modified.try_into().unwrap());
         // There are more reads than channels.
         let reads = (0..250).map(|offset| machine.read_range(&file, offset, 2));
         for (read, offset) in join_all(reads).await.into_iter().zip(0..) {

@@ -3,7 +3,6 @@
 //! The lines that show which step is running and what it is waiting for.
 
 use std::cell::RefCell;
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use cli::output::Printer;
@@ -169,7 +168,7 @@ impl Progress {
     }
 
     /// Prints what a slow step is waiting for, unless a bar on the terminal already shows it.
-    pub async fn report_waits(&self, printer: Printer) -> Infallible {
+    pub async fn report_waits(&self, printer: Printer) -> ! {
         loop {
             tokio::time::sleep(POLL_INTERVAL).await;
             let (bar, mut steps) = (self.current_bar(), self.steps.borrow_mut());

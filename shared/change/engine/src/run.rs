@@ -87,9 +87,9 @@ async fn with_journal<O: Operation, T>(
     let is_nested = context.is_nested();
     tokio::select! {
         result = Box::pin(work(operation)) => result,
-        never = lease.keep_alive(&cluster) => match never {},
+        never = lease.keep_alive(&cluster) => never,
         // The outer run already reports the waits of a nested one.
-        never = progress.report_waits(printer), if !is_nested => match never {},
+        never = progress.report_waits(printer), if !is_nested => never,
     }
 }
 

@@ -3,7 +3,6 @@
 //! Writes test keys to the rehearsal's cluster, and verifies them afterwards.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::time::Duration;
 
 use base::error::ShownError;
@@ -32,10 +31,7 @@ fn key(number: usize) -> Vec<u8> {
 }
 
 /// Writes further keys until the future is dropped, and records those that were acknowledged.
-pub(crate) async fn keep_writing(
-    client: &EtcdClient,
-    acknowledged: &mut Vec<Vec<u8>>,
-) -> Infallible {
+pub(crate) async fn keep_writing(client: &EtcdClient, acknowledged: &mut Vec<Vec<u8>>) -> ! {
     loop {
         let key = key(KEY_COUNT + acknowledged.len());
         if client.put(key.clone(), Vec::new()).await.is_ok() {

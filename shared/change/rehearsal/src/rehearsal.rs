@@ -117,7 +117,7 @@ impl Rehearsal {
         // Keep writing while the quorum is being lost, to check later that the recovery keeps those keys.
         let database_bytes = tokio::select! {
         bytes = break_members => bytes?,
-        never = fill::keep_writing(&client, &mut acknowledged_keys), if options.lost_quorum => match never {},
+        never = fill::keep_writing(&client, &mut acknowledged_keys), if options.lost_quorum => never,
         };
         Ok(Self {
             id: id.to_owned(),

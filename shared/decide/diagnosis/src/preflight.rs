@@ -99,7 +99,7 @@ pub fn node_of(member: &MemberObservation) -> &str {
     process
         .and_then(|it| it.node.as_deref())
         .or(member.node.as_ref().map(|it| it.name.as_str()))
-        .or(seen_on.map(|it| it.strip_prefix("ssh://").unwrap_or(it)))
+        .or(seen_on.map(|it| it.trim_prefix("ssh://")))
         .or_else(peer_host)
         .unwrap_or(&member.label)
 }

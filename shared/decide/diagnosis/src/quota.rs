@@ -31,7 +31,7 @@ pub fn parse_size(text: &str) -> Option<u64> {
     let text = text.to_ascii_lowercase();
     let unit = text.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
     let number: f64 = text.strip_suffix(unit)?.parse().ok()?;
-    let factor = match unit.strip_suffix('b').unwrap_or(unit).trim_start() {
+    let factor = match unit.trim_suffix('b').trim_start() {
         "" => 1,
         "k" => 1_000,
         "m" => 1_000_000,

@@ -103,8 +103,7 @@ pub fn release_address(service: &mut Object, rejected: &str) -> Option<&'static 
         return Some("has a new health check port, because its old one is not available");
     }
     let index: usize = rejected
-        .strip_prefix("spec.ports[")?
-        .strip_suffix("].nodePort")?
+        .strip_circumfix("spec.ports[", "].nodePort")?
         .parse()
         .ok()?;
     let (before, ports, node_port) = (service.clone(), Field("ports", 1), Field("nodePort", 5));

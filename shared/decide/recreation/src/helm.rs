@@ -37,7 +37,7 @@ pub fn obstacle<'o>(
     let versions = secrets.filter_map(|secret| {
         let label = |name| entry(secret, LABELS, name);
         let is_its = label("owner") == Some("helm") && label("name") == Some(&release.name);
-        Some((label("version")?.parse().ok()?, label("status")?)).filter(|_| is_its)
+        is_its.then_some((label("version")?.parse().ok()?, label("status")?))
     });
     match versions.max() {
         None => Some(Obstacle::Unrecorded),

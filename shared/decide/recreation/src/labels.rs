@@ -53,11 +53,7 @@ impl Requirement {
         } else if let Some((label, value)) = text.split_once("==").or(text.split_once('=')) {
             (label, Some(value), false)
         } else {
-            (
-                text.strip_prefix('!').unwrap_or(text),
-                None,
-                text.starts_with('!'),
-            )
+            (text.trim_prefix('!'), None, text.starts_with('!'))
         };
         let label = label.trim().to_owned();
         let values =

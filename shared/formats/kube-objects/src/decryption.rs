@@ -6,7 +6,7 @@
 use aes::cipher::block_padding::Pkcs7;
 use aes::cipher::consts::{U12, U16};
 use aes::cipher::{
-    BlockCipher, BlockDecrypt, BlockDecryptMut as _, BlockEncrypt, BlockSizeUser, KeyInit,
+    BlockCipherDecrypt, BlockCipherEncrypt, BlockModeDecrypt as _, BlockSizeUser, KeyInit,
     KeyIvInit as _,
 };
 use aes::{Aes128, Aes192, Aes256};
@@ -15,6 +15,7 @@ use aes_gcm::aead::{Aead as _, Payload};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use crypto_secretbox::XSalsa20Poly1305;
+use crypto_secretbox::aead::{Aead as _, KeyInit as _};
 use serde_json::Value;
 
 use crate::{ResourceName, Sealing};
@@ -197,7 +198,7 @@ impl Cipher {
 
     fn open_aes<Aes>(self, secret: &[u8], key: &[u8], sealed: &[u8]) -> Option<Vec<u8>>
     where
-        Aes: BlockCipher + BlockSizeUser<BlockSize = U16> + BlockEncrypt + BlockDecrypt + KeyInit,
+        Aes: BlockSizeUser<BlockSize = U16> + BlockCipherEncrypt + BlockCipherDecrypt + KeyInit,
     {
         if let Self::Gcm = self {
             let (nonce, msg) = sealed.split_first_chunk::<12>()?;
@@ -209,7 +210,7 @@ impl Cipher {
         let (iv, text) = sealed.split_at_checked(16)?;
         cbc::Decryptor::<Aes>::new_from_slices(secret, iv)
             .ok()?
-            .decrypt_padded_vec_mut::<Pkcs7>(text)
+            .decrypt_padded_vec::<Pkcs7>(text)
             .ok()
     }
 }

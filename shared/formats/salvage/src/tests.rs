@@ -169,7 +169,7 @@ fn only_a_majority_of_linked_copies_decides() {
     let result = salvage(&[&changed, &intact, &intact]);
     // Two members with the same layout could equally have lost the same page.
     assert!(result.values["large"] == LARGE && !result.is_complete);
-    let [right, wrong] = [b'L', b'x'].map(|byte| database(&[byte; 3500]));
+    let [right, wrong] = b"Lx".map(|byte| database(&[byte; 3500]));
     let result = salvage(&[&wrong, &right, &with_page_size(&right, 16 << 10)]);
     assert!(result.values["large"] == [b'L'; 3500] && result.is_complete);
 

@@ -276,7 +276,6 @@ pub fn read_content(outcomes: &[Outcome], file: &str) -> Option<Vec<u8>> {
 }
 
 /// Converts a node's error number, which would mean something else on macOS and Windows.
-#[allow(clippy::disallowed_methods)]
 pub fn linux_error(errno: i32) -> io::Error {
     if cfg!(target_os = "linux") {
         io::Error::from_raw_os_error(errno)

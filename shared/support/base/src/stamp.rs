@@ -14,7 +14,7 @@ pub fn stamp(time: Timestamp) -> String {
 /// Parses a [`stamp`].
 pub fn parse_stamp(stamp: &str) -> Option<Timestamp> {
     let time = DateTime::strptime("%Y%m%dT%H%M%SZ", stamp).ok()?;
-    Some(time.to_zoned(TimeZone::UTC).ok()?.timestamp())
+    Some(time.to_zoned_datetime(TimeZone::UTC).ok()?.timestamp())
 }
 
 /// Whether the text has the form of a [`stamp`].

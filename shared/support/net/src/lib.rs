@@ -7,7 +7,7 @@ mod error;
 mod fingerprint;
 mod tls;
 
-pub use crypto::install_crypto;
+pub use crypto::{crypto_provider, install_crypto};
 pub use error::TlsError;
 pub use fingerprint::fingerprint;
 pub use tls::{

@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
@@ -63,7 +63,7 @@ impl TlsMaterial {
     pub fn has_valid_certificate(&self) -> bool {
         let verify = || {
             let roots = Arc::new(root_store(self.ca.as_ref()?).ok()?);
-            let provider = Arc::new(ring::default_provider());
+            let provider = Arc::new(crate::crypto_provider());
             let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider)
                 .build()
                 .ok()?;
@@ -87,7 +87,7 @@ impl TlsMaterial {
 
 /// Uses ring, with TLS 1.2 and 1.3.
 pub fn client_config(material: &TlsMaterial) -> Result<ClientConfig, TlsError> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(crate::crypto_provider());
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(unusable)?;
@@ -124,7 +124,7 @@ pub fn client_config(material: &TlsMaterial) -> Result<ClientConfig, TlsError> {
 }
 
 pub fn server_verifier(material: &TlsMaterial) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(crate::crypto_provider());
     Ok(match (&material.ca, material.insecure) {
         (_, true) => Arc::new(Verifier {
             provider,

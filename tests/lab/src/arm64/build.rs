@@ -3,14 +3,15 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use crate::error::{LabError, Result};
 use crate::helper_build;
 use crate::node::Node;
 use crate::run::Run;
-use crate::setup::Arm64Tools;
+use crate::setup::{qemu_arm64, require_rust_target};
 use crate::test_run::TestRun;
+
+const TARGET: &str = "aarch64-unknown-linux-musl";
 
 /// The path through which the helper executes itself.
 const OWN_PATH: &[u8; 14] = b"/proc/self/exe";
@@ -22,7 +23,7 @@ const LAUNCHER_ON_NODE: &str = "/run/lab/arm64";
 /// A native program that behaves as the arm64 helper, built once per test run.
 ///
 /// # Errors
-/// A download or a build fails.
+/// The Rust target is not installed, or a download or a build fails.
 pub fn launcher() -> Result<PathBuf> {
     let mut result = Ok(());
     let directory = TestRun::current().once("arm64", |directory| result = build(directory))?;
@@ -34,7 +35,7 @@ pub fn launcher() -> Result<PathBuf> {
 /// # Errors
 /// As [`launcher`], or a file cannot be copied.
 pub fn install(node: &Node) -> Result<()> {
-    let (launcher, qemu) = (launcher()?, Arm64Tools::get()?.qemu);
+    let (launcher, qemu) = (launcher()?, qemu_arm64()?);
     let helper = launcher.with_file_name("helper");
     for (from, to) in [
         (&launcher, Path::new(LAUNCHER_ON_NODE)),
@@ -64,26 +65,21 @@ pub fn with_own_path(helper: &[u8], path: &str) -> Result<Vec<u8>> {
 }
 
 fn build(directory: &Path) -> Result<()> {
-    let tools = Arm64Tools::get()?;
+    require_rust_target(TARGET)?;
     let lab = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let cargo = || {
-        let mut cargo = Command::new(tools.rust.join("cargo"));
-        cargo.env("RUSTC", tools.rust.join("rustc"));
-        cargo
-    };
     let manifest = lab.join("../../shared/on-node/helper/program/Cargo.toml");
-    let built = helper_build::build(cargo, &manifest, "aarch64-unknown-linux-gnu", directory)
+    let built = helper_build::build(helper_build::cargo, &manifest, TARGET, directory)
         .map_err(|error| LabError::value(error.to_string()))?;
     let bytes = fs::read(&built).map_err(LabError::file("read", &built))?;
     let helper = directory.join("helper");
     fs::write(&helper, with_own_path(&bytes, LAUNCHER_ON_NODE)?)
         .and_then(|()| fs::set_permissions(&helper, fs::Permissions::from_mode(0o755)))
         .map_err(LabError::file("write", &helper))?;
-    Run::new(tools.rust.join("rustc"))
+    Run::new("rustc")
         .args(["--edition=2024", "-Cstrip=symbols", "--out-dir"])
         .arg(directory)
         .arg(lab.join("src/arm64/launcher.rs"))
-        .env("LAB_QEMU", &tools.qemu)
+        .env("LAB_QEMU", qemu_arm64()?)
         .env("LAB_ARM64_HELPER", &helper)
         .ok()
         .map(drop)

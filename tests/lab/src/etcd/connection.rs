@@ -68,7 +68,8 @@ async fn lazy_client(
 ) -> Result<Client, tower::BoxError> {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(ca)?)?;
-    let mut config = rustls::ClientConfig::builder()
+    let mut config = rustls::ClientConfig::builder_with_provider(net::crypto_provider().into())
+        .with_safe_default_protocol_versions()?
         .with_root_certificates(roots)
         .with_client_auth_cert(
             vec![CertificateDer::from_pem_file(certificate)?],

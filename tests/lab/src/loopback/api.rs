@@ -57,9 +57,12 @@ impl ApiStandIn {
 fn tls(pki: &Pki) -> Result<ServerConfig, Box<dyn Error>> {
     let chain = vec![CertificateDer::from_pem_file(pki.certificate("api"))?];
     let key = PrivateKeyDer::from_pem_file(pki.key("api"))?;
-    Ok(ServerConfig::builder()
-        .with_no_client_auth()
-        .with_single_cert(chain, key)?)
+    Ok(
+        ServerConfig::builder_with_provider(net::crypto_provider().into())
+            .with_safe_default_protocol_versions()?
+            .with_no_client_auth()
+            .with_single_cert(chain, key)?,
+    )
 }
 
 fn serve(stream: TcpStream, tls: Arc<ServerConfig>) -> io::Result<()> {

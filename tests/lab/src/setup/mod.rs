@@ -4,10 +4,10 @@
 
 mod again;
 mod apt_sources;
-mod arm64;
 mod cache;
 mod cargo_tools;
 mod conda;
+mod cross;
 mod debian;
 mod docker;
 mod etcd;
@@ -17,10 +17,10 @@ mod pypi;
 mod releases;
 mod say;
 
-pub use arm64::Arm64Tools;
 pub use cache::root as cache_root;
 pub use cargo_tools::{cargo_deny, cargo_nextest};
 pub use conda::conda_packages;
+pub use cross::{qemu_arm64, require_rust_target};
 pub use debian::{promtool, unpacked as debian_packages};
 pub use docker::{DockerEngine, docker_client, docker_engine};
 pub use etcd::{EtcdBinaries, EtcdRelease};

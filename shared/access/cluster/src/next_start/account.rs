@@ -91,7 +91,7 @@ async fn entries(machine: &dyn Machine, table: &str, key: &str) -> Option<Vec<Ve
     let text = match machine.run(&command).await {
         // It exits with 2 if there is no such entry.
         Ok(output) if matches!(output.code, Some(0 | 2)) => {
-            String::from_utf8_lossy(&output.stdout).into_owned()
+            String::from_utf8_lossy_owned(output.stdout)
         }
         _ => machine
             .read_text(&format!("/etc/{table}"))

@@ -119,7 +119,7 @@ fn set(trial: &mut Trial, flag: &str, value: Option<&str>) {
     while let Some(word) = words.next() {
         match word
             .strip_prefix('-')
-            .map(|rest| rest.strip_prefix('-').unwrap_or(rest))
+            .map(|rest| rest.trim_prefix('-'))
             .and_then(|rest| rest.strip_prefix(flag))
         {
             // A boolean flag takes no word, and no other flag's value begins with a dash.

@@ -112,7 +112,7 @@ impl Examination<'_> {
         let text = String::from_utf8_lossy(&output.stderr);
         let error = etcd_logs::sanitize(text.lines().last().unwrap_or_default());
         match output.code {
-            Some(0) => return Some(String::from_utf8_lossy(&output.stdout).into_owned()),
+            Some(0) => return Some(String::from_utf8_lossy_owned(output.stdout)),
             Some(1..=125) => {
                 self.report([Break::new(StartFault::RuntimeConfig, command[0], error)
                     .at(Setting::new("the file", path, None))])

@@ -162,10 +162,7 @@ pub(super) fn command_of(etcd: &EtcdPod) -> Result<(String, Vec<String>, Vec<Str
     if let Some(name) = unknown {
         return Err(format!("the value of {name} is unknown"));
     }
-    let arguments = etcd
-        .arguments
-        .strip_prefix(std::slice::from_ref(program))
-        .unwrap_or(&etcd.arguments);
+    let arguments = etcd.arguments.trim_prefix(std::slice::from_ref(program));
     let variables = etcd
         .environment
         .iter()

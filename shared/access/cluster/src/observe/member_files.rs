@@ -82,7 +82,7 @@ pub(super) async fn compare(observation: &mut Observation, nodes: &DiscoveredNod
                     .unwrap_or_default();
             let found = tokio::time::timeout(limit, leader_has_entry(nodes, leader, entry));
             raft.is_in_leader_log = found.await.unwrap_or_default();
-            raft.confirmed_by = Some(leadership).filter(|_| raft.is_in_leader_log == Some(true));
+            raft.confirmed_by = (raft.is_in_leader_log == Some(true)).then_some(leadership);
         });
     }
     join_all(comparisons).await;

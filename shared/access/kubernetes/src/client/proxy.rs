@@ -40,7 +40,10 @@ pub(super) fn proxy_to(
     // Go treats `*.example.org` as `.example.org`.
     let no_proxy = no_proxy.replace("*.", ".");
     // The matcher only evaluates NO_PROXY, so its proxy URL is a placeholder.
-    let rules = Matcher::builder().all("http://proxy").no(no_proxy).build();
+    let rules = Matcher::builder()
+        .all("http://proxy")
+        .no(no_proxy)
+        .build_lossy();
     if rules.intercept(server).is_none() {
         return Ok(None);
     }

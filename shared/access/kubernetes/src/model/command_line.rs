@@ -164,7 +164,7 @@ pub(super) fn expand_variables(
             .or_else(|| enclosed('{', '}').filter(|_| expander == Expander::Shell));
         let known = reference.and_then(|(name, tail)| Some((variables.get(name)?.as_str(), tail)));
         // Without a known variable, keep the `$` and continue right after it.
-        let (value, tail) = known.unwrap_or(("$", after.strip_prefix('$').unwrap_or(after)));
+        let (value, tail) = known.unwrap_or(("$", after.trim_prefix('$')));
         result.extend([before, value]);
         rest = tail;
     }

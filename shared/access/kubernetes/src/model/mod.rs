@@ -18,3 +18,8 @@ pub use pod::{EtcdPod, etcd_pod};
 pub use pod_yaml::pod_from_yaml;
 pub use references::References;
 pub use replica::{Launcher, Mount};
+
+/// k8s-openapi uses an earlier major release of jiff.
+pub(crate) fn timestamp(time: k8s_openapi::jiff::Timestamp) -> Option<jiff::Timestamp> {
+    jiff::Timestamp::new(time.as_second(), time.subsec_nanosecond()).ok()
+}

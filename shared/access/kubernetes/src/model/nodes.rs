@@ -57,7 +57,10 @@ pub(crate) fn node_observation(node: &Node) -> NodeObservation {
             .map(|condition| NodeCondition {
                 kind: condition.type_.clone(),
                 message: condition.message.clone().unwrap_or_default(),
-                since: condition.last_transition_time.as_ref().map(|time| time.0),
+                since: condition
+                    .last_transition_time
+                    .as_ref()
+                    .and_then(|time| super::timestamp(time.0)),
             })
             .collect(),
         unschedulable: node.spec.as_ref().and_then(|spec| spec.unschedulable) == Some(true),

@@ -356,5 +356,5 @@ fn state_of(pod: &Pod, etcd_status: Option<&ContainerStatus>) -> (ProcessState, 
 }
 
 fn time(time: Option<&Time>) -> Option<Timestamp> {
-    Some(time?.0)
+    super::timestamp(time?.0)
 }

@@ -2,7 +2,6 @@
 
 //! Reads the events of a pod.
 
-use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Event;
 use kube::Api;
 use kube::api::ListParams;
@@ -31,11 +30,12 @@ pub async fn pod_events(
 fn to_pod_event(event: &Event) -> PodEvent {
     let series = event.series.as_ref();
     // Which time is set depends on the API that recorded the event. Take the first that is present.
-    let legacy_time: Option<Timestamp> = event.last_timestamp.as_ref().map(|time| time.0);
+    let legacy_time = event.last_timestamp.as_ref().map(|time| time.0);
     let last_at = legacy_time
         .or_else(|| Some(series?.last_observed_time.as_ref()?.0))
         .or_else(|| Some(event.event_time.as_ref()?.0))
-        .or_else(|| Some(event.metadata.creation_timestamp.as_ref()?.0));
+        .or_else(|| Some(event.metadata.creation_timestamp.as_ref()?.0))
+        .and_then(crate::model::timestamp);
     PodEvent {
         reason: event.reason.clone().unwrap_or_default(),
         message: event.message.clone().unwrap_or_default(),

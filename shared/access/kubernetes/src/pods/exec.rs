@@ -189,7 +189,7 @@ pub async fn exec(
         let (code, message) = container.exit_status(target, status).await?;
         Ok(ExecOutput {
             stdout,
-            stderr: String::from_utf8_lossy(&stderr).into_owned(),
+            stderr: String::from_utf8_lossy_owned(stderr),
             code,
             message,
         })

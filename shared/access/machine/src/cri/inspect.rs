@@ -60,7 +60,7 @@ async fn inspect_on(channel: &Channel, labels: &[(&str, &str)]) -> Option<Inspec
             .map(|status| Termination {
                 exit_code: status.exit_code.into(),
                 // Any other message was written by the container itself.
-                message: Some(status.message).filter(|_| status.reason == "StartError"),
+                message: (status.reason == "StartError").then_some(status.message),
                 reason: Some(status.reason),
                 started_at: time(status.started_at),
                 finished_at: time(status.finished_at),

@@ -73,7 +73,7 @@ impl FromStr for Destination {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let text = text.strip_prefix("ssh://").unwrap_or(text);
+        let text = text.trim_prefix("ssh://");
         let (user, address) = match text.rsplit_once('@') {
             Some((user, address)) => (Some(user), address),
             None => (None, text),

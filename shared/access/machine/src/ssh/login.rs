@@ -309,7 +309,7 @@ impl RemoteShell {
                 let has_arrived = |marker: &&str| bytes.ends_with(marker.as_bytes());
                 marker = markers.iter().copied().find(has_arrived);
             }
-            let text = String::from_utf8_lossy(&bytes).into_owned();
+            let text = String::from_utf8_lossy_owned(bytes);
             ShellOutput { text, marker }
         };
         timeout(self.timeout, read).await.map_err(|_| {

@@ -324,7 +324,7 @@ impl RancherServer {
                 // Without a default route, `dev -` makes `ip` fail instead of listing every interface.
                 let script = "ip -o -4 address show $(ip route show default | grep -o -m1 'dev [^ ]*' || echo dev -)";
                 let output = machine.run(&["sh", "-c", script]).await.unwrap_or_default();
-                String::from_utf8_lossy(&output.stdout).into_owned()
+                String::from_utf8_lossy_owned(output.stdout)
             }
         };
         // Take the first IP address, whether the text is a list or `ip` output such as `inet 10.0.0.1/24`.

@@ -148,7 +148,7 @@ pub(super) fn expand_variables(words: &[String], environment: &[String]) -> Opti
             } else {
                 // Both `$$` and a single `$` give one dollar sign.
                 text.push('$');
-                rest = after.strip_prefix('$').unwrap_or(after);
+                rest = after.trim_prefix('$');
             }
         }
         expanded.push(text + rest);

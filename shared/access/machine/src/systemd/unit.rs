@@ -89,7 +89,7 @@ impl Unit {
             .await
             .ok()?
             .ok()?;
-        let unit = Self(String::from_utf8_lossy(&output.stdout).into_owned());
+        let unit = Self(String::from_utf8_lossy_owned(output.stdout));
         (output.code == Some(0) && !unit.name().is_empty()).then_some(unit)
     }
 

@@ -156,7 +156,7 @@ fn parse_objects(bytes: &[u8], origin: &str) -> Result<Vec<Value>, InspectError>
 
 /// Distinguishes `[{"Id"` from a prompt such as `[root@node1 ~]#`.
 fn starts_document(text: &str) -> bool {
-    let object = text.strip_prefix('[').unwrap_or(text).trim_start();
+    let object = text.trim_prefix('[').trim_start();
     object
         .strip_prefix('{')
         .is_some_and(|rest| rest.trim_start().starts_with('"'))

@@ -24,7 +24,7 @@ pub struct Lease {
 
 impl Lease {
     /// Renews the lease forever. A failure is left to the next check of the lock, which detects an expiry.
-    pub async fn keep_alive(&self, cluster: &Cluster) -> std::convert::Infallible {
+    pub async fn keep_alive(&self, cluster: &Cluster) -> ! {
         let mut was_renewed = true;
         loop {
             tokio::time::sleep(renewal_delay(was_renewed)).await;

@@ -27,7 +27,7 @@ pub fn copy_dir_name(stamp: &str) -> String {
 
 /// Whether a file name is that of a copy, finished or not.
 pub fn is_copy_dir_name(name: &str) -> bool {
-    let name = name.strip_suffix(PARTIAL_SUFFIX).unwrap_or(name);
+    let name = name.trim_suffix(PARTIAL_SUFFIX);
     name.strip_prefix("etcd-before-").is_some_and(is_stamp)
 }
 

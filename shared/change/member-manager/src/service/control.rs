@@ -60,7 +60,7 @@ impl UnitControl {
     pub async fn run(&self, command: &[&str]) -> Result<String, NodeError> {
         let why = match tokio::time::timeout(TIMEOUT, self.machine().run(command)).await {
             Ok(Ok(output)) if output.code == Some(0) => {
-                return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+                return Ok(String::from_utf8_lossy_owned(output.stdout));
             }
             Ok(Ok(output)) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
             Ok(Err(error)) => error.to_string(),

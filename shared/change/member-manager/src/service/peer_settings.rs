@@ -82,7 +82,7 @@ impl ServiceManager {
             "starting an etcd server",
         ];
         let output = machine.run(&starts).await.ok()?;
-        crate::data::version_from_log(&[String::from_utf8_lossy(&output.stdout).into_owned()])
+        crate::data::version_from_log(&[String::from_utf8_lossy_owned(output.stdout)])
     }
 
     async fn peer_settings(

@@ -124,7 +124,7 @@ fn parse_list_item(line: &str) -> Option<(&str, &str)> {
     let rest = line.trim_start();
     let indent = line.get(..line.len() - rest.len())?;
     let word = rest.strip_prefix("- ")?.trim();
-    let quoted = |quote: char| word.strip_prefix(quote)?.strip_suffix(quote);
+    let quoted = |quote: char| word.strip_circumfix(quote, quote);
     Some((indent, quoted('"').or_else(|| quoted('\'')).unwrap_or(word)))
 }
 

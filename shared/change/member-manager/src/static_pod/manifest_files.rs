@@ -137,7 +137,7 @@ pub(super) async fn read_files(
     let lines = runner.query(&commands.join(&"--")).await?;
     let with_text = |path: &String| {
         let bytes = node_helper::read_content(&lines, path)?;
-        Some((path.clone(), String::from_utf8_lossy(&bytes).into_owned()))
+        Some((path.clone(), String::from_utf8_lossy_owned(bytes)))
     };
     Ok(paths.iter().filter_map(with_text).collect())
 }

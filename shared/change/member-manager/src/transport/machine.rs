@@ -67,7 +67,7 @@ impl MachineRunner {
             let call = self.machine.run_helper(&args, /* input */ &[]);
             let output = self.with_deadline(call).await?;
             if output.code == Some(0) {
-                return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+                return Ok(String::from_utf8_lossy_owned(output.stdout));
             }
         }
         Ok(String::new())

@@ -215,7 +215,7 @@ fn cluster_api_owns_only_the_members_on_its_machines() {
             ..NodeObservation::default()
         };
         let mut observation = with_lost_machines(3, &[2]);
-        member_mut(&mut observation, 2).node = Some(node.clone()).filter(|_| address == "10.0.0.2");
+        member_mut(&mut observation, 2).node = (address == "10.0.0.2").then(|| node.clone());
         observation.kubernetes = Some(KubernetesObservation {
             nodes: vec![node],
             ..KubernetesObservation::default()

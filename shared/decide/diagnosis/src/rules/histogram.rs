@@ -197,12 +197,9 @@ fn value_at(buckets: &[Bucket], rank: f64) -> Option<f64> {
 }
 
 pub(super) fn label_value<'a>(labels: &'a str, name: &str) -> Option<&'a str> {
-    labels.split(',').find_map(|label| {
-        label
-            .strip_prefix(name)?
-            .strip_prefix("=\"")?
-            .strip_suffix('"')
-    })
+    labels
+        .split(',')
+        .find_map(|label| label.strip_prefix(name)?.strip_circumfix("=\"", '"'))
 }
 
 #[cfg(test)]

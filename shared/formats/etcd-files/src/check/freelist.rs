@@ -85,8 +85,8 @@ fn check_entries(
         let Ok(bytes) = reader.read(entry_offset, batch_bytes) else {
             break;
         };
-        for entry in bytes.chunks_exact(ENTRY_BYTES as usize) {
-            let id = u64_at(entry, 0).unwrap_or(0);
+        for entry in bytes.as_chunks().0 {
+            let id = u64::from_le_bytes(*entry);
             if id < META_PAGES || id >= context.high_water {
                 let why = format!("it lists page {id}");
                 report_page(context, faults, id, FaultKind::FreelistBroken { why });

@@ -269,11 +269,11 @@ mod tests {
     #[test]
     fn nothing_is_proved_where_a_request_may_have_failed() {
         assert_eq!(
-            outcome("a0 x101 b101 -105", HORIZON, &[2..=2]),
+            outcome("a0 x101 b101 -105", HORIZON, &[RangeInclusive::new(2, 2)]),
             "a? Deleted"
         );
         assert_eq!(
-            outcome("a0 x101 -101", HORIZON, &[2..=u64::MAX]),
+            outcome("a0 x101 -101", HORIZON, &[RangeInclusive::new(2, u64::MAX)]),
             "a Deleted"
         );
         assert_eq!(outcome("a0 -101", Horizon::UNKNOWN, &[]), "? Unclear");

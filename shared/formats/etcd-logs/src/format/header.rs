@@ -129,7 +129,7 @@ fn parse_capnslog_or_console(line: &[u8]) -> Option<Header> {
 /// `WARNING: 2026/11/22 10:14:32 …` (gRPC) and `2026/11/22 10:14:32 http: …` (net/http).
 fn parse_go_log(line: &[u8]) -> Option<Header> {
     let (level_before_time, rest) = split_go_level(line);
-    let rest = rest.strip_prefix(b"raft").unwrap_or(rest);
+    let rest = rest.trim_prefix(b"raft");
     // Go's date has a slash after the four digits of the year.
     if rest.get(4) != Some(&b'/') {
         return None;

@@ -72,7 +72,7 @@ pub(super) fn for_each_field<'t>(
     mut on_field: impl FnMut(&'t str, &'t str),
 ) -> Option<()> {
     loop {
-        text = text.strip_prefix(',').unwrap_or(text).trim_ascii_start();
+        text = text.trim_prefix(',').trim_ascii_start();
         // Skip an ellipsis, which people put in place of the fields that they leave out of a pasted log.
         if !text.starts_with('"') {
             text = text.trim_start_matches(['…', '.', ',', ' ']);

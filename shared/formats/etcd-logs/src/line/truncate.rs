@@ -4,11 +4,7 @@
 
 /// Returns at most the first `bytes` of `text`, without splitting a character.
 pub(crate) fn truncate(text: &str, bytes: usize) -> &str {
-    let mut end = bytes.min(text.len());
-    while !text.is_char_boundary(end) {
-        end -= 1;
-    }
-    text.get(..end).unwrap_or_default()
+    &text[..text.floor_char_boundary(bytes)]
 }
 
 #[cfg(test)]

@@ -71,7 +71,7 @@ impl RankedValue {
 impl Entry {
     /// Records a field such as `MESSAGE`, `@timestamp` or `kubernetes.pod.name`.
     pub(super) fn add_field(&mut self, name: &str, value: &str) {
-        let name = name.strip_suffix(".name").unwrap_or(name);
+        let name = name.trim_suffix(".name");
         let name = name.rsplit('.').next().unwrap_or(name);
         let name = name.trim_start_matches(['_', '@']);
         let rank = |names: &[&str]| names.iter().position(|it| it.eq_ignore_ascii_case(name));
@@ -150,7 +150,7 @@ fn split_cells(row: &str, separator: char) -> impl Iterator<Item = String> {
         c == separator && !quoted
     })
     .map(|cell| match cell.strip_prefix('"') {
-        Some(rest) => rest.strip_suffix('"').unwrap_or(rest).replace("\"\"", "\""),
+        Some(rest) => rest.trim_suffix('"').replace("\"\"", "\""),
         None => cell.to_owned(),
     })
 }

@@ -153,7 +153,7 @@ impl FileReader<'_> {
             let end = memchr::memchr(b'\n', &block.as_bytes()[start..])
                 .map_or(block.len(), |offset| start + offset);
             let line = &block[start..end];
-            let line = strip_border(line.strip_suffix('\r').unwrap_or(line));
+            let line = strip_border(line.trim_suffix('\r'));
             let line_start = std::mem::replace(&mut start, end + 1);
             self.lines += 1;
             if matches!(line.as_bytes(), [b'=' | b'*', ..])

@@ -84,7 +84,7 @@ pub(super) fn strip_border(line: &str) -> &str {
     let Some(inner) = line.strip_prefix("│") else {
         return line;
     };
-    let inner = inner.strip_prefix(' ').unwrap_or(inner);
+    let inner = inner.trim_prefix(' ');
     inner.trim_end().trim_end_matches('│').trim_end()
 }
 

@@ -48,8 +48,7 @@ impl Section {
         }
         let title = line
             .trim_start_matches("* ")
-            .strip_prefix("==> ")?
-            .strip_suffix(" <==")?;
+            .strip_circumfix("==> ", " <==")?;
         let (name, container_id) = title.split_once(" [").unwrap_or((title, ""));
         Some(match name {
             "etcd" => Self::Etcd(name.to_owned()),

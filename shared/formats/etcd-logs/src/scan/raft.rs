@@ -45,7 +45,7 @@ impl Leadership {
 
 /// Returns the ID with which raft starts its messages, as in `5e1f became leader at term 2`.
 pub(super) fn leading_member_id(message: &str) -> Option<&str> {
-    let message = message.strip_prefix("raft.node: ").unwrap_or(message);
+    let message = message.trim_prefix("raft.node: ");
     let length = message.bytes().position(|byte| !byte.is_ascii_hexdigit())?;
     let (id, rest) = message.split_at(length);
     // An ID has 16 hexadecimal digits, but raft omits leading zeros.

@@ -32,7 +32,7 @@ pub(super) fn strip_header(line: &str) -> Option<Unwrapped<'_>> {
         let is_syslog =
             timestamp.len() == 8 && !host.is_empty() && line.as_bytes().get(4) != Some(&b'-');
         if let Some(program) = program_in_tag(word, is_syslog) {
-            let text = text.strip_prefix(' ').unwrap_or(text);
+            let text = text.trim_prefix(' ');
             let mut unwrapped = Unwrapped::new(Wrapper::Journald, text);
             unwrapped.label = host.into();
             unwrapped.meta.wrapper_time = parse_rfc3339(timestamp);
@@ -88,7 +88,7 @@ fn parse_clock(word: &str) -> Option<u32> {
 /// first word of a message, so it counts as a tag only if it names a known program. The exception is classic
 /// syslog (`is_syslog`), which may omit the pid for any program.
 fn program_in_tag(word: &str, is_syslog: bool) -> Option<&str> {
-    let tag = word.strip_suffix(':').unwrap_or(word);
+    let tag = word.trim_suffix(':');
     let has_colon = tag.len() < word.len();
     let (name, has_pid) = match tag.strip_suffix(']').and_then(|tag| tag.split_once('[')) {
         Some((name, pid)) if pid.parse::<u32>().is_ok() => (name, true),

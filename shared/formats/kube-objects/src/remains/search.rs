@@ -158,7 +158,7 @@ impl Remains {
                     end,
                 });
             }
-            let etcd_key = String::from_utf8_lossy(&etcd_key).into_owned();
+            let etcd_key = String::from_utf8_lossy_owned(etcd_key);
             self.objects.push(Trace {
                 key: candidate.key,
                 etcd_key,

@@ -189,7 +189,7 @@ fn run(trial: &Trial, directory: &Path) -> io::Result<TrialEnd> {
     std::thread::spawn(move || {
         let lines = BufReader::new(output).split(b'\n').map_while(Result::ok);
         lines
-            .map(|line| String::from_utf8_lossy(&line).into_owned())
+            .map(String::from_utf8_lossy_owned)
             .try_for_each(|line| sender.send(line))
     });
     let (deadline, mut lines) = (Instant::now() + TIME_LIMIT, Vec::new());

@@ -51,7 +51,7 @@ fn render(candidates: &[CompletionCandidate], word: &str) -> String {
             continue;
         }
         let value = candidate.get_value().to_string_lossy();
-        let value = value.strip_prefix(flag_prefix).unwrap_or(&value);
+        let value = value.trim_prefix(flag_prefix);
         // Offer flags only after a dash, so that they do not hide subcommands and names.
         let is_unwanted_flag = value.starts_with('-') && !word.starts_with('-');
         if value.is_empty() || value.chars().any(char::is_control) || is_unwanted_flag {

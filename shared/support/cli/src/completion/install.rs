@@ -30,7 +30,7 @@ pub fn install_helper(plugin: &str, program: &str) -> Result<PathBuf, ShownError
 pub fn link_helper(plugin: &Path) -> Result<PathBuf, ShownError> {
     let name = plugin.file_name().unwrap_or_default();
     let text = name.to_string_lossy();
-    let plugin_name = text.strip_prefix("kubectl-").unwrap_or(&text);
+    let plugin_name = text.trim_prefix("kubectl-");
     let helper = plugin.with_file_name(format!("kubectl_complete-{plugin_name}"));
     if !is_replaceable(&helper, name) {
         return Err(ShownError::usage(format!(

@@ -151,7 +151,7 @@ impl Printer {
 
     pub fn error(self, error: &ShownError) {
         let text = error.to_string();
-        let body = text.strip_prefix("error:").unwrap_or(&text);
+        let body = text.trim_prefix("error:");
         self.stderr_line(&format!("{}{body}", Style::Bad.paint("error:")));
     }
 

@@ -196,7 +196,7 @@ impl CounterInterval {
     /// Returns the program other than etcd that wrote the most, with the id of its busiest process.
     fn top_writer(&self, etcd_pid: u32) -> Option<DiskWriter> {
         let writers = self.now.0.iter().filter_map(|(path, io)| {
-            let pid = path.strip_prefix("/proc/")?.strip_suffix("/io")?;
+            let pid = path.strip_circumfix("/proc/", "/io")?;
             let pid: u32 = pid.parse().ok()?;
             // A new process has written all of its bytes between the two readings.
             let bytes =

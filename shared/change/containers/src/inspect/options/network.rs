@@ -130,5 +130,5 @@ fn add_published_ports(view: &RequestView<'_>, spec: &mut RunSpec) {
 
 /// Strips the default protocol, so that `80/tcp` becomes `80`.
 fn port_value(port: &str) -> &str {
-    port.strip_suffix("/tcp").unwrap_or(port)
+    port.trim_suffix("/tcp")
 }

@@ -3,7 +3,6 @@
 //! The last steps of a recovery. The *first member*, which has the restored data, starts alone as the new
 //! cluster. The others then join it with the steps of a replacement. A `position` indexes `members`.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::rc::Rc;
 use std::time::Duration;
@@ -66,13 +65,13 @@ impl Recovery {
             node.manager
                 .wait_ready(member_manager::WaitFor::Node, &self.context.stop)
                 .await;
-            pending::<Infallible>().await
+            pending::<!>().await
         };
         let builder = self.builder();
         tokio::select! {
             biased;
             saved = builder.save_and_remove_scratch() => saved?,
-            never = end_api_server_backoff => match never {},
+            never = end_api_server_backoff => never,
         }
         self.observe_new_cluster().await?;
         self.members[self.record.first].record.has_joined = true;
@@ -219,7 +218,7 @@ impl Recovery {
             let report = tokio::select! {
                 biased;
                 report = execute(&mut replacement) => report,
-                never = self.wait_for_joined_nodes().then(|_| pending::<Infallible>()) => match never {},
+                never = self.wait_for_joined_nodes().then(|_| pending::<!>()) => never,
             };
             let report = match report.map_err(|halt| halt.failure) {
                 // The replacement's own choices could not run while this recovery has the locks.

@@ -218,7 +218,7 @@ impl Recovery {
             path = self.context.options.snapshot_dir().join(name);
             let keep = || {
                 let file = File::options().write(true).open(copy)?;
-                file.set_modified(backup.modified.into())?;
+                file.set_modified(backup.modified.try_into().map_err(std::io::Error::other)?)?;
                 drop(file);
                 fs::rename(copy, &path)
             };

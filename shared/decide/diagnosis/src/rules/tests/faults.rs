@@ -21,7 +21,7 @@ fn recorded(version: &str, name: &str) -> Vec<String> {
         env!("CARGO_MANIFEST_DIR")
     );
     let text = std::fs::read(&path).unwrap_or_else(|e| panic!("{path}: {e}"));
-    let text = String::from_utf8_lossy(&text).into_owned();
+    let text = String::from_utf8_lossy_owned(text);
     let lines: Vec<_> = text.lines().map(str::to_owned).collect();
     lines[lines.len().saturating_sub(400)..].to_vec()
 }

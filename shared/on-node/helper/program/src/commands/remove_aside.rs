@@ -71,7 +71,7 @@ pub(super) fn is_aside(path: &[u8]) -> bool {
 
 /// Whether the last part of a path is the name of a copy, finished or not.
 fn is_copy(path: &[u8]) -> bool {
-    let path = path.strip_suffix(b".partial").unwrap_or(path);
+    let path = path.trim_suffix(b".partial");
     strip_stamp(path).is_some_and(|head| head.ends_with(b"/etcd-before-"))
 }
 

@@ -285,7 +285,7 @@ impl PodEtcdctl {
         let etcdctl = Etcdctl::in_pod(pod, BATCH_TIMEOUT, BATCH_TIMEOUT);
         let command_line = etcdctl.command_line(&endpoints.join(","), command);
         match tokio::time::timeout(BATCH_EXEC_TIMEOUT, self.run(pod, &command_line)).await {
-            Ok(Ok(output)) => String::from_utf8_lossy(&output.stdout).into_owned(),
+            Ok(Ok(output)) => String::from_utf8_lossy_owned(output.stdout),
             _ => String::new(),
         }
     }

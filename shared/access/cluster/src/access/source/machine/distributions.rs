@@ -332,7 +332,7 @@ async fn detect_rke1(machine: &dyn Machine) -> Option<Installation> {
     let names = machine.list(directory).await.ok()?;
     let dashed_ip = names
         .iter()
-        .filter_map(|name| name.strip_prefix("kube-etcd-")?.strip_suffix("-key.pem"))
+        .filter_map(|name| name.strip_circumfix("kube-etcd-", "-key.pem"))
         .find(|dashed_ip| names.contains(&format!("kube-etcd-{dashed_ip}.pem")))?;
     let address = dashed_ip.replace('-', ".");
     let url = format!("--advertise-client-urls=https://{address}:2379");

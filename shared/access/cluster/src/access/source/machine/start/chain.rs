@@ -43,7 +43,7 @@ pub async fn follow(
     let data = async {
         let context = ProcessContext::read(machine, installation, process).await?;
         let on_node = |flag| context.host_path(process.config.get(flag)?);
-        let running_in = Some(process.config.get("data-dir")?).filter(|_| !is_down);
+        let running_in = (!is_down).then_some(process.config.get("data-dir")?);
         let (data_dir, wal_dir) = (on_node("data-dir"), on_node("wal-dir"));
         let directories = Vec::from_iter(data_dir.iter().chain(&wal_dir).map(String::as_str));
         let search = other_data::find(node, installation, process, &context);
