@@ -12,12 +12,15 @@ use std::sync::OnceLock;
 use crate::loopback::EtcdProcesses;
 use crate::{Output, Running, built, setup};
 
-/// The path of etcd-health, for the tests of etcd-replace.
+/// The path of etcd-health, for the tests of other packages.
 pub fn health_binary() -> &'static Path {
     static PATH: OnceLock<PathBuf> = OnceLock::new();
     PATH.get_or_init(|| {
-        let replace = assert_cmd::cargo::cargo_bin("kubectl-etcd_replace");
-        built(&replace, "kubectl-etcd_health", "kubectl-etcd-health").unwrap()
+        // cargo names only the binaries of the package under test, but all share a directory.
+        let (_, own) = std::env::vars_os()
+            .find(|(name, _)| name.as_encoded_bytes().starts_with(b"CARGO_BIN_EXE_"))
+            .expect("cargo runs an integration test of a package with a binary");
+        built(Path::new(&own), "kubectl-etcd_health", "kubectl-etcd-health").unwrap()
     })
 }
 
