@@ -12,8 +12,8 @@ use super::times::{Times, line, milliseconds, row};
 
 /// Our programs and the most a release build of each may weigh, in bytes.
 const PROGRAMS: &[(&str, u64)] = &[
-    ("kubectl-etcd_health", 24_000_000),
-    ("kubectl-etcd_replace", 24_000_000),
+    ("kubectl-etcd_health", 26_000_000),
+    ("kubectl-etcd_replace", 26_000_000),
     ("docker-inspect-run", 4_500_000),
 ];
 

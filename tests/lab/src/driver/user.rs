@@ -20,7 +20,12 @@ pub fn health_binary() -> &'static Path {
         let (_, own) = std::env::vars_os()
             .find(|(name, _)| name.as_encoded_bytes().starts_with(b"CARGO_BIN_EXE_"))
             .expect("cargo runs an integration test of a package with a binary");
-        built(Path::new(&own), "kubectl-etcd_health", "kubectl-etcd-health").unwrap()
+        built(
+            Path::new(&own),
+            "kubectl-etcd_health",
+            "kubectl-etcd-health",
+        )
+        .unwrap()
     })
 }
 
