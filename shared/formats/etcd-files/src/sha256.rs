@@ -10,6 +10,9 @@ pub(crate) struct Sha256(
 
 #[cfg(not(feature = "ring"))]
 use sha2::Digest as _;
+// A feature cannot remove a dependency, and cargo warns about an unused one.
+#[cfg(feature = "ring")]
+use sha2 as _;
 
 impl Default for Sha256 {
     fn default() -> Self {
