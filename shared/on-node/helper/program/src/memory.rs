@@ -2,6 +2,10 @@
 
 //! The libc functions that compiled code calls implicitly. They use string instructions or volatile
 //! accesses, so that the optimiser cannot turn them into calls to themselves.
+#![expect(
+    suspicious_runtime_symbol_definitions,
+    reason = "a pointer to u8 is passed like a pointer to c_void"
+)]
 
 /// # Safety
 /// As C's memcpy.
