@@ -253,6 +253,9 @@ impl Dialer {
         let first_error = FirstError::default();
         let stream = self.open_stream(endpoint, /* h2 */ true).await?;
         let stream = ErrorRecorder::new(stream, name.clone(), Arc::clone(&first_error));
+        // h2 writes its preface at once and its settings from another task, and Go's server closes a connection
+        // if two seconds pass between them. The buffer sends both together, however busy this machine is.
+        let stream = tokio::io::BufWriter::new(stream);
         // tonic calls the connector whenever it needs a connection. Only the first call gets the stream.
         let unused_stream = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
         let connector = tower::service_fn(move |_: http::Uri| {
