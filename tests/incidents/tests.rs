@@ -34,6 +34,17 @@ mod incidents {
         }
     }
 
+    /// This is not a script, because real etcd runs it differently: the founder usually panics.
+    #[test]
+    fn a_listed_member_that_takes_writes_alone_is_not_replaced_without_consent() {
+        let script =
+            "cluster 3 etcd=3.5.16 grown\nput 8\nstop n1\nwipe n1\nput 6\nstart n1\nwriter\n";
+        let played = play(Path::new(PROGRAM), &script.parse().unwrap());
+        assert!(played.result.is_ok(), "{}", played.transcript);
+        let refusal = "error: n1 has at least 2 writes that the running cluster lacks";
+        assert!(played.transcript.contains(refusal), "{}", played.transcript);
+    }
+
     #[test]
     fn generated_incidents_keep_the_promises() {
         let search = Command::new(PROGRAM)
