@@ -94,8 +94,8 @@ impl Clues {
         // The scanner judges etcd's own lines, and knows whether a peer is at fault.
         if !phrases.any(|it| it.is_in(text) && !it.except.iter().any(|word| text.contains(word)))
             || (line.meta.header.format.is_structured() && line.is_etcd_record())
-// A backup is written to another volume.
-|| text.contains("/backup")
+            // A backup is written to another volume.
+            || text.contains("/backup")
         {
             return;
         }

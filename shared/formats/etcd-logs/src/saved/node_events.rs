@@ -2,8 +2,10 @@
 
 //! Finds a node's reports that etcd was killed or does not start. A killed etcd cannot log that itself.
 
+use std::sync::LazyLock;
+
 use jiff::Timestamp;
-use memchr::memmem;
+use memchr::memmem::{self, Finder};
 
 use crate::line::sanitize;
 use crate::wrapper::unwrap_line;
@@ -35,8 +37,9 @@ impl NodeEvent {
 
     /// The process id in the kernel's report that it killed an etcd.
     pub(super) fn killed_etcd(line: &str) -> Option<u32> {
-        line.split_once(" (etcd)")?
-            .0
+        // Every matching line is searched, so the searcher is built once.
+        static NAME: LazyLock<Finder<'_>> = LazyLock::new(|| Finder::new(" (etcd)"));
+        line[..NAME.find(line.as_bytes())?]
             .rsplit_once("process ")?
             .1
             .parse()
