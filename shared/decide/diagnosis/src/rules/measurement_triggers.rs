@@ -18,7 +18,7 @@ use super::{ClusterView, MemberView, rank};
 use crate::report::{Finding, Severity};
 use crate::view::process_state;
 
-const SLOW_SIGNATURES: &[&str] = &[
+pub(super) const SLOW_SIGNATURES: &[&str] = &[
     "slow-fsync",
     "slow-heartbeat",
     "slow-apply",

@@ -10,6 +10,7 @@ use planner::Need;
 
 use super::{alarms, certificates, clock, consistency, disk, expiry, identity, load, process};
 use crate::report::{Finding, Severity};
+use crate::rules::measurement_triggers::SLOW_SIGNATURES;
 use crate::rules::{ClusterView, Family, MemberView, Rule, past_slowness, rank};
 use crate::view::log_reading::{LogReading, shows_no_own_fault, signature};
 
@@ -146,24 +147,15 @@ fn rank_as_explanation(
 ) -> u8 {
     // If the member was stopped deliberately, earlier errors do not explain why it is down.
     let was_stopped = log.diagnosis.state == MemberState::Stopped;
-    // Only a working member logs these two messages, so they do not explain why it stopped working.
-    let was_still_working = ["slow-heartbeat", "expensive-read"].contains(&id(log_finding))
-        && !log.is_crash_cause(log_finding);
-    // Logged slowness explains neither an exit nor a failed connection. Without a quorum it is only a
-    // symptom, because reads wait for the missing peers.
-    let out_of_reach = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
-    let is_slowness_irrelevant = id(log_finding).starts_with("slow-")
-        && (view.waits_for_quorum(member)
-            || member.process_state() == ProcessState::Exited
-            || (member.process_state() == ProcessState::Restarting && member.replica().is_some())
-            || member.no_response_error(&out_of_reach).is_some());
+    let is_slowness_irrelevant = SLOW_SIGNATURES.contains(&id(log_finding))
+        && !slowness_may_explain(view, member, log, log_finding);
     // A failed handshake does not end the process.
     let is_tls_irrelevant = ["tls-unknown-ca", "tls-bad-cert"].contains(&id(log_finding))
         && member.process_state() == ProcessState::Exited
         && !log.is_crash_cause(log_finding);
     // Raft does not depend on clocks, and etcd also logs a delayed probe as clock drift.
     let is_irrelevant = is_slowness_irrelevant || is_tls_irrelevant || id(log_finding) == "clock";
-    if was_stopped || was_still_working || is_irrelevant {
+    if was_stopped || is_irrelevant {
         rank::SYMPTOM
     } else if waits_for_its_disk(member, log, log_finding) {
         SLOW_DISK_RANK
@@ -175,6 +167,37 @@ fn rank_as_explanation(
         MAIN_CAUSE_RANK
     } else {
         OTHER_CAUSE_RANK
+    }
+}
+
+/// Whether the slowness that a member logged can be the reason why it is unhealthy now.
+fn slowness_may_explain(
+    view: &ClusterView<'_>,
+    member: &MemberView<'_>,
+    log: &LogReading,
+    log_finding: &LogFinding,
+) -> bool {
+    // These two can exhaust the memory, which ends the process without a message.
+    if ["expensive-read", "overload"].contains(&id(log_finding)) && log.is_crash_cause(log_finding)
+    {
+        return true;
+    }
+    let has_exited = member.process_state() == ProcessState::Exited
+        || (member.process_state() == ProcessState::Restarting && member.replica().is_some());
+    // Without a quorum, slowness is only a symptom, because reads wait for the missing peers.
+    if has_exited || view.waits_for_quorum(member) {
+        return false;
+    }
+    match id(log_finding) {
+        // Only a working member logs these two messages, so they do not explain why it stopped working.
+        "slow-heartbeat" | "expensive-read" => false,
+        // A disk can block etcd completely, but the host still accepts connections.
+        "slow-fsync" => {
+            let out_of_reach = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
+            member.no_response_error(&out_of_reach).is_none()
+        }
+        // Any busy member logs the others, and it still reports its status.
+        _ => member.observed.answered(),
     }
 }
 

@@ -424,6 +424,31 @@ fn slow_reads_do_not_explain_a_network_that_is_down() {
     }
 }
 
+/// A member that was frozen on a busy machine has these lines at the end of its log.
+#[test]
+fn slow_requests_explain_only_a_member_that_still_answers() {
+    let slow = r#"{"level":"warn","ts":"2026-11-22T07:59:41.500Z","caller":"etcdserver/util.go:170","msg":"apply request took too long","took":"130.125036ms","expected-duration":"100ms","prefix":"read-only range ","request":"key:\"health\" ","response":"range_response_count:0 size:5"}"#;
+    let rejected = r#"{"level":"warn","ts":"2026-11-22T07:59:41.500Z","caller":"etcdserver/v3_server.go:1","msg":"failed to revoke lease","error":"etcdserver: too many requests"}"#;
+    for (line, signature) in [(slow, "slow-applies"), (rejected, "overload")] {
+        let mut observation = cluster(3);
+        let member = member_mut(&mut observation, 2);
+        set_log(member, &[line; 9]);
+        member.linearizable_read = Probe::failed(ProbeErrorKind::NoAnswer, "no answer within 5 s");
+        assert_eq!(findings(observation.clone())[0].id, signature);
+
+        for (error, expected) in [
+            (ProbeErrorKind::HandshakeTimeout, "member-no-answer"),
+            (ProbeErrorKind::NoAnswer, "member-no-answer"),
+            (ProbeErrorKind::Refused, "member-refused"),
+        ] {
+            fail_all_probes(member_mut(&mut observation, 2), error);
+            let found = findings(observation.clone());
+            assert_eq!(found[0].id, expected, "{found:?}");
+            assert!(found[0].symptoms.iter().any(|id| *id == signature));
+        }
+    }
+}
+
 #[test]
 fn requests_that_time_out_without_a_quorum_do_not_blame_the_survivor() {
     let slow = r#"{"level":"warn","ts":"2026-11-22T07:41:46.012345Z","caller":"etcdserver/util.go:170","msg":"apply request took too long","took":"15.7s","error":"etcdserver: request timed out"}"#;
