@@ -7,7 +7,7 @@
 //! `Survey::members`. The *reference* is the member given with `--source`, or else the most advanced one.
 //! `Lineage::Same` means that a member's WAL overlaps the reference's and does not contradict it.
 
-use etcd_files::{RecentRecords, RecordComparison};
+use etcd_files::{Comparison, RecentRecords};
 use model::MemberId;
 
 use super::candidate::{AppliedState, Candidate, Lineage};
@@ -78,10 +78,10 @@ impl Survey<'_> {
     }
 
     fn have_conflicting_records(&self, a: usize, b: usize) -> bool {
-        self.compare_records(a, b) == Some(RecordComparison::Different)
+        self.compare_records(a, b) == Some(Comparison::Differs(()))
     }
 
-    fn compare_records(&self, a: usize, b: usize) -> Option<RecordComparison> {
+    fn compare_records(&self, a: usize, b: usize) -> Option<Comparison> {
         Some(self.trusted_records(a)?.compare(self.trusted_records(b)?))
     }
 
@@ -91,7 +91,7 @@ impl Survey<'_> {
         for &at in &compared {
             let mut names = Vec::new();
             for &other in compared.iter().filter(|other| **other < at) {
-                if self.compare_records(at, other) == Some(RecordComparison::NotCompared) {
+                if let Some(Comparison::NotCompared(_)) = self.compare_records(at, other) {
                     names.push(self.members[other].name.as_str());
                 }
             }

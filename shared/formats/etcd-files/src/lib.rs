@@ -8,6 +8,7 @@
 //! This crate processes every byte of a file, so it is optimised for speed instead of size.
 
 mod check;
+mod comparison;
 pub mod contents;
 mod database;
 pub mod deleted;
@@ -41,6 +42,7 @@ mod summary;
 mod v2;
 mod wal;
 
+pub use comparison::Comparison;
 pub use database::{CheckOptions, check_source};
 pub use error::DbError;
 pub use fault::{
@@ -60,7 +62,7 @@ pub use meta_pages::MetaPage;
 pub use mvcc::{HashKv, HashOptions, HashOutcome, KeyContent, PrefixUse, Resource};
 pub use progress::{CheckPhase, Progress};
 pub use raft_snapshot::RaftSnapshot;
-pub use recent_records::{RecentRecords, RecordComparison};
+pub use recent_records::RecentRecords;
 pub use report::{
     BucketUse, DbReport, DbState, FilesKind, FilesReport, LostData, LostResource, OlderState, Sizes,
 };

@@ -10,12 +10,12 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use crate::DbState;
 use crate::check::{Mode, Sink, WalkContext, Walker, walk_root_bucket};
 use crate::fault::FaultKind;
 use crate::layout::Revision;
 use crate::meta_pages::read_metas;
 use crate::source::Source;
+use crate::{Comparison, DbState};
 
 /// Limits the size of a summary, which is sent from the node.
 const MAX_RECORDS: usize = 20_000;
@@ -28,16 +28,6 @@ pub struct RecentRecords {
     sum: u32,
     /// `None` during a compaction, when it is unknown which records remain.
     compact_revision: Option<i64>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RecordComparison {
-    Equal,
-    /// The databases store different records for the same revision.
-    Different,
-    /// No difference was found, but the sums of the older records cannot be compared: the databases were
-    /// compacted at different revisions, or are too far apart.
-    NotCompared,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,18 +63,20 @@ impl RecentRecords {
     }
 
     /// Compares the records that both databases have reached.
-    pub fn compare(&self, other: &Self) -> RecordComparison {
+    pub fn compare(&self, other: &Self) -> Comparison {
         let differs = |record: &Record| {
             let theirs = other.checksum_at(record.revision);
             theirs.is_some_and(|checksum| checksum != record.checksum)
         };
         if self.newest.iter().any(differs) {
-            return RecordComparison::Different;
+            return Comparison::Differs(());
         }
         match self.are_sums_equal(other) {
-            Some(true) => RecordComparison::Equal,
-            Some(false) => RecordComparison::Different,
-            None => RecordComparison::NotCompared,
+            Some(true) => Comparison::Agrees,
+            Some(false) => Comparison::Differs(()),
+            None => Comparison::not_compared(
+                "the databases were compacted at different revisions or are too far apart",
+            ),
         }
     }
 

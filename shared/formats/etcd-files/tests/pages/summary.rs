@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use etcd_files::{Ending, MemberSummary, RecordComparison};
+use etcd_files::{Comparison, Ending, MemberSummary};
 
 use crate::member::Member;
 use crate::writer::{etcd_database, key_value, revision};
@@ -86,19 +86,16 @@ fn databases_are_compared_at_the_revisions_that_both_have() {
     };
     for (behind, ahead) in [(3, 4), (500, 900), (21_000, 40_000)] {
         let ahead = records(ahead, None);
-        assert_eq!(
-            records(behind, None).compare(&ahead),
-            RecordComparison::Equal
-        );
+        assert_eq!(records(behind, None).compare(&ahead), Comparison::Agrees);
         for changed in [2, behind] {
             let differing = records(behind, Some(changed));
-            assert_eq!(differing.compare(&ahead), RecordComparison::Different);
-            assert_eq!(ahead.compare(&differing), RecordComparison::Different);
+            assert_eq!(differing.compare(&ahead), Comparison::Differs(()));
+            assert_eq!(ahead.compare(&differing), Comparison::Differs(()));
         }
     }
     let far_behind = records(500, Some(2));
-    assert_eq!(
+    assert!(matches!(
         far_behind.compare(&records(21_000, None)),
-        RecordComparison::NotCompared
-    );
+        Comparison::NotCompared(_)
+    ));
 }
