@@ -206,6 +206,7 @@ pub fn member(index: usize, list: &[ListedMember]) -> MemberObservation {
         process: Some(process(index)),
         clock_offset_seconds: Some(0.3),
         is_heard_by_peers: None,
+        learner_data: None,
         measurement: None,
         node: None,
     }

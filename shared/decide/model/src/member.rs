@@ -74,6 +74,9 @@ pub struct MemberObservation {
     /// members are known to hold different data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub history_hashes: Vec<HashKv>,
+    /// The comparison of a learner with the leader. A learner serves no hash.
+    #[serde(skip)]
+    pub learner_data: Option<etcd_files::Comparison<String>>,
     pub http_health: Probe<HttpHealth>,
     /// `/readyz?verbose` (from 3.4.29 and 3.5.11).
     pub http_readyz: Probe<HttpHealth>,

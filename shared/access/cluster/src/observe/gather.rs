@@ -181,6 +181,8 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     super::window::add(&mut observation, &listeners, &collector.responses, options).await;
     if !options.without_hash {
         super::history_hashes::add(&mut observation, &collector.prober, &collector.responses).await;
+        let joins = super::joins::add(&mut observation, &collector.responses, &settings);
+        Box::pin(joins).await;
     }
     Ok(observation)
 }

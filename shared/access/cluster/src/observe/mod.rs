@@ -10,6 +10,7 @@ mod health_page;
 mod hedged_read;
 mod history_hashes;
 mod http_listener;
+mod joins;
 mod login;
 mod member_files;
 mod named;
