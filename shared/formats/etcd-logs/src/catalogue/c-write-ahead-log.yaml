@@ -71,6 +71,15 @@ signatures:
         wrapper: true
       - text: "proto: Record: "
         kind: any
+      # From 3.7, the space after "proto:" depends on the build.
+      - text: "cannot parse invalid wire-format data"
+        kind: any
+        needs: ["discovery failed"]
+        in: "etcd 3.7.0 .. etcd 3.7.5"
+      - text: "proto: illegal wireType "
+        kind: any
+        needs: ["discovery failed"]
+        in: "etcd 3.5.0 .. etcd 3.6.14"
       - text: "wal: conflicting metadata found"
         kind: any
       - text: "unmarshal should never fail ("
@@ -202,12 +211,15 @@ signatures:
     texts:
       - text: "wal: max entry size limit exceeded"
         kind: any
+        except: ["repaired WAL"]
         in: "etcd 3.3.27 .. etcd 3.5.5"
       - text: "[wal] max entry size limit exceeded when decoding"
         kind: any
+        except: ["repaired WAL"]
         in: "etcd 3.5.33 .. etcd 3.5.33"
       - text: "[wal] max entry size limit exceeded when reading {file:quoted}, recBytes: {bytes:int}, fileSize({size:int}) - offset({offset:int})"
         kind: any
+        except: ["repaired WAL"]
         in: "etcd 3.6.14 .. etcd 3.7.1"
 
   - id: wal-save

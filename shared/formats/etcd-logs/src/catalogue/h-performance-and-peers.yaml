@@ -460,7 +460,8 @@ signatures:
       member stays unstarted in the member list.
     remedy: >-
       Check that a majority of voting members is running and that this member can reach them on
-      port 2380.
+      port 2380. If it is the only member, check its data directory with `kubectl etcd-health db`,
+      because its log may end before its database.
     echo: true
     over_when: [ready, leader]
     references:

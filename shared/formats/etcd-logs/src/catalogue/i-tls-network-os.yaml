@@ -677,9 +677,6 @@ signatures:
     meaning: >-
       There are files in the data directory that etcd does not know, for example a backup.
     remedy: >-
-      Move backups out of the data directory. To remove `member.before-TIME` directories, run
-      `kubectl etcd-replace cleanup`.
-    workload_remedy: >-
       Move backups out of the data directory.
     persists: true
     references:
@@ -687,7 +684,7 @@ signatures:
     texts:
       - text: "found invalid file under data directory"
         kind: zap-msg
-        except: [".kubectl-etcd-"]
+        except: [".kubectl-etcd-", "member.before-"]
         # RKE2 keeps these files there.
         except_values: [config, name]
         in: "etcd 3.4.13 .. etcd 3.7.1"
