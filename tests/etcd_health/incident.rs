@@ -42,13 +42,9 @@ fn says_the_incident(answer: &Output, lab: &Lab) {
 fn it_is_named_from_docker_alone() {
     let lab = lab();
     break_it(&lab);
-    let answer = Run::check(lab.docker_flags(), &["--read-db", "-o", "json"]);
+    let answer = Run::check(lab.docker_flags(), &["-o", "json"]);
     says_the_incident(&answer, &lab);
     let evidence = answer.json()["findings"][0]["evidence"].to_string();
-    assert!(
-        evidence.contains("/member/snap/db in etcd of "),
-        "the file was read through the engine: {evidence}"
-    );
     assert_contains(&evidence, "the page is referenced more than once");
     let commands = answer.json()["findings"][0]["remedy"]["commands"].to_string();
     assert!(

@@ -46,6 +46,7 @@ faults! {
     db_locked: "db-locked", [refusals::a_database_held_by_another_process_is_put_back_as_it_was];
     wal_record: "wal-crc", [advised_repair];
     wal_tail: "raft-tocommit", [advised_repair];
+    wal_head: "files-damaged", [advised_repair];
     wal_missing: "already-bootstrapped", [advised_repair];
     stale_data_after_removal: "member-removed", [cells::not_listed_crash_looping];
     wiped_new_other_list: "cluster-id-mismatch", [cells::listed_unstarted_running_silent];

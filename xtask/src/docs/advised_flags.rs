@@ -34,7 +34,6 @@ const AUDIENCES: &[(&str, &str)] = &[
     ("plugins/kubectl-etcd-replace/src/repair", "repair"),
     ("shared", ACCESS),
     ("shared/access/cluster/src/backups", "preflight"),
-    ("shared/access/cluster/src/postmortem", "health"),
     ("shared/access/docker-client", "inspect-run rehearse repair"),
     ("shared/access/kubernetes/src/objects", "undelete"),
     ("shared/change", NODE),

@@ -9,7 +9,6 @@ use base::error::ShownError;
 use cli::output::Printer;
 use cluster::access::{Settings, TopologyCache, open};
 use cluster::observe::{ObserveOptions, SampleCache, observe};
-use cluster::postmortem::{PostmortemOptions, add_evidence};
 use diagnosis::report::{Assessment, Verdict};
 use diagnosis::rules::recheck;
 use health_report::{OutputFormat, ReportOptions};
@@ -20,7 +19,7 @@ use super::check_args::{CheckArgs, FailOn};
 use crate::exit;
 
 /// Connects to the cluster, observes it and assesses it. A thorough check also compares the members'
-/// hashes and inspects the files of crashed members.
+/// hashes and checks the files of those that do not serve.
 pub async fn assess_cluster(
     args: &CheckArgs,
     settings: Settings,
@@ -36,10 +35,11 @@ pub async fn assess_cluster(
     // `observe` notifies this when it begins to sample the members' metrics over a period of time.
     let measuring = Arc::new(Notify::new());
     let access = open(settings.clone()).await?;
-    let nodes = access.settings.nodes.clone();
+    let copy_bytes = args.read_db.map(|mib| u64::from(mib) * 1024 * 1024);
     let cache_keys = access.cache_keys.clone();
     let options = ObserveOptions {
         without_hash: !is_thorough,
+        copy_bytes,
         sample: args.sample,
         samples: SampleCache::in_home(),
         // This lets signs of slowness start a measurement, which an upgrade check does not need.
@@ -63,6 +63,7 @@ pub async fn assess_cluster(
         tokio::time::sleep(election_wait.unwrap_or_default()).await;
         let options = ObserveOptions {
             without_hash: !is_thorough,
+            copy_bytes,
             ..ObserveOptions::default()
         };
         let second_observation = observe(open(settings).await?, &options).await?;
@@ -78,17 +79,7 @@ pub async fn assess_cluster(
     if matches!(args.output, OutputFormat::Table | OutputFormat::Wide) {
         observation.name_unstarted_members();
     }
-    let mut assessment = cluster::assess(observation);
-    // This reads whole files of crashed members, which is too slow for each round of `--watch`.
-    if is_thorough {
-        let options = PostmortemOptions {
-            copy_bytes: args.read_db.map(|mib| u64::from(mib) * 1024 * 1024),
-            docker_context: args.access.docker.docker_context.clone(),
-            nodes,
-        };
-        add_evidence(&mut assessment, &options).await;
-    }
-    Ok(assessment)
+    Ok(cluster::assess(observation))
 }
 
 pub fn runtime() -> Result<tokio::runtime::Runtime, ShownError> {

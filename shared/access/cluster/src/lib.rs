@@ -10,7 +10,7 @@ pub mod control_plane;
 pub mod data;
 pub mod next_start;
 pub mod observe;
-pub mod postmortem;
+mod postmortem;
 pub mod top;
 
 pub use assess::assess;

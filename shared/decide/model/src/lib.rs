@@ -50,8 +50,8 @@ pub use node::{
     NodeObservation,
 };
 pub use observation::{
-    AccessReport, FailedLogin, ListSource, OBSERVATION_SCHEMA, Observation, RunState,
-    UnfinishedRun, Via,
+    AccessReport, FailedLogin, ListSource, OBSERVATION_SCHEMA, Observation, ReplacedCluster,
+    RunState, UnfinishedRun, Via,
 };
 pub use pod::{PodEvent, PodFacts, Termination};
 pub use probe::{Probe, ProbeError, ProbeErrorKind};

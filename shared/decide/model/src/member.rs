@@ -77,6 +77,9 @@ pub struct MemberObservation {
     /// The comparison of a learner with the leader. A learner serves no hash.
     #[serde(skip)]
     pub learner_data: Option<etcd_files::Comparison<String>>,
+    /// The UID of the namespace kube-system in its data.
+    #[serde(skip)]
+    pub cluster_uid: Option<String>,
     pub http_health: Probe<HttpHealth>,
     /// `/readyz?verbose` (from 3.4.29 and 3.5.11).
     pub http_readyz: Probe<HttpHealth>,

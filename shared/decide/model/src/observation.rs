@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ClusterId, Contents, Distribution, KubernetesObservation, ListedMember, ManifestFolder,
-    MemberObservation,
+    MemberObservation, ResponseHeader,
 };
 use crate::url::host;
 
@@ -74,6 +74,17 @@ pub struct AccessReport {
     /// The names and addresses of the nodes to which ssh logged in.
     #[serde(skip)]
     pub reached_nodes: Vec<String>,
+    /// Set with the note that the responding cluster lacks the history of an earlier one.
+    #[serde(skip)]
+    pub replaced_cluster: Option<ReplacedCluster>,
+}
+
+/// The cluster that an earlier check saw at these addresses.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplacedCluster {
+    pub members: usize,
+    /// The files that record it.
+    pub cache_files: Vec<String>,
 }
 
 /// A node to which ssh could not log in.
@@ -101,14 +112,15 @@ impl AccessReport {
             without_process: Vec::new(),
             failed_logins: Vec::new(),
             reached_nodes: Vec::new(),
+            replaced_cluster: None,
         }
     }
 
-    /// The prefix of the note that a larger cluster was seen at these addresses.
+    /// The prefix of the note that another cluster was seen at these addresses.
     pub const REPLACED_CLUSTER_PREFIX: &str =
         "an earlier run saw another cluster at these addresses";
 
-    /// Returns the note that the responding cluster has replaced a larger one.
+    /// Returns the note that the responding cluster has replaced another.
     pub fn replaced_cluster_note(&self) -> Option<&str> {
         let mut notes = self.notes.iter();
         let note = notes.find(|note| note.starts_with(Self::REPLACED_CLUSTER_PREFIX));
@@ -238,6 +250,29 @@ impl Observation {
     /// removal or replacement.
     pub fn has_current_list(&self) -> bool {
         matches!(self.list_source, ListSource::Linearizable { .. })
+    }
+
+    /// The members whose read this cluster's quorum has confirmed, each with the header of that read.
+    fn confirmed_members(&self) -> impl Iterator<Item = (&MemberObservation, ResponseHeader)> {
+        let reads = self.members.iter();
+        let reads = reads.filter_map(|it| Some((it, it.linearizable_read.value()?.header)));
+        reads.filter(|(it, header)| {
+            it.listed.is_some() && Some(header.cluster_id) == self.cluster_id
+        })
+    }
+
+    /// The progress of the median member, so that one member with wrong data does not decide it.
+    pub fn confirmed_progress(&self) -> Option<ResponseHeader> {
+        let mut headers = Vec::from_iter(self.confirmed_members().map(|(_, header)| header));
+        headers.sort_by_key(|it| (it.revision, it.raft_term));
+        headers.get(headers.len().saturating_sub(1) / 2).copied()
+    }
+
+    /// The UID of the namespace kube-system, if the members that have one agree on it.
+    pub fn cluster_uid(&self) -> Option<&str> {
+        let members = self.confirmed_members();
+        let mut uids = members.filter_map(|(it, _)| it.cluster_uid.as_deref());
+        uids.next().filter(|first| uids.all(|it| it == *first))
     }
 
     /// Whether Cluster API manages a member's machine. It does not manage an external etcd.

@@ -46,7 +46,7 @@ pub struct ProcessObservation {
     pub setup: ProcessSetup,
 }
 
-/// What the definition of a container or unit says besides etcd's settings.
+/// What the definition and the files of a container or unit show besides etcd's settings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ProcessSetup {
@@ -64,6 +64,9 @@ pub struct ProcessSetup {
     pub failing_unit: Option<FailingUnit>,
     #[serde(skip_serializing_if = "StartChain::is_empty")]
     pub start_chain: StartChain,
+    /// `None` if the member serves, or if the access method does not reach its files.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub files: Option<etcd_files::FileCheck>,
 }
 
 /// RKE2's unit, if it is stopped or keeps failing while its etcd pod runs.

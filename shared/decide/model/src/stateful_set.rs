@@ -78,8 +78,6 @@ pub struct ReplicaFacts {
     pub unbound_phase: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub volume: Option<VolumeSpace>,
-    /// The damage in its files. They are only read if its container runs without etcd.
-    pub damage: Vec<String>,
 }
 
 /// What an operation has done to a pod's etcd container.

@@ -33,7 +33,7 @@ mod raft_snapshot;
 mod read_ahead;
 mod recent_records;
 mod report;
-pub mod sentences;
+mod sentences;
 mod sha256;
 mod snapshot;
 mod source;
@@ -50,7 +50,7 @@ pub use fault::{
     Severity, TreePathStep, Verdict,
 };
 pub use file::{check_file, check_streamed};
-pub use files::{Damage, InspectOptions, StartCheck, database_file_size, inspect};
+pub use files::{Damage, FileCheck, InspectOptions, StartCheck, database_file_size, inspect};
 pub use history::compare_with_log;
 pub use identity::{
     AccessChange, Alarm, AlarmKind, ConfState, DatabaseState, Identity, Member, ROOT,

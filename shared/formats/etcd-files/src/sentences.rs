@@ -3,7 +3,7 @@
 //! Turns the results of checking a crashed member's files into sentences for a health finding's evidence.
 //! They can contain any character from the files.
 
-use crate::{DbReport, Fault, FileFault, FilesReport, LostData, Severity, Verdict};
+use crate::{DbReport, Fault, FileFault, LostData, Severity};
 
 /// The most faults to list. The `db` command shows all of them.
 const MAX_FAULTS: usize = 2;
@@ -11,43 +11,21 @@ const MAX_FAULTS: usize = 2;
 const MAX_RESOURCES: usize = 4;
 const MAX_NAMES: usize = 3;
 
-/// Describes the check of a data directory, as sentences for a finding's evidence.
-pub fn describe_files(report: &FilesReport) -> Vec<String> {
-    if report.verdict == Verdict::Unknown {
-        // The member restarted during the check, so the pages may be from different transactions.
-        return Vec::new();
-    }
-    let wal = report.wal.iter().flat_map(|wal| &wal.faults);
-    let snapshots = report.raft_snapshots.iter().flat_map(|file| &file.fault);
-    let faults = describe_file_faults(wal.chain(snapshots).chain(&report.faults));
-    match &report.database {
-        // A sound database is not worth mentioning if another file is damaged.
-        Some(database) if is_sound(database) && !faults.is_empty() => faults,
-        Some(database) => [describe_database(database), faults].concat(),
-        None => faults,
-    }
-}
-
-/// Describes a database's first faults and its lost objects, or says that it is sound.
-pub fn describe_database(report: &DbReport) -> Vec<String> {
-    if is_sound(report) {
-        return vec![
-            "every page of the database is sound now; check the node's memory and disk, and \
-             which process wrote the log"
-                .to_owned(),
-        ];
-    }
+/// Describes a database's first faults and its lost objects.
+pub(crate) fn describe_database(report: &DbReport) -> Vec<String> {
     let damages = report
         .faults
         .iter()
         .filter(|fault| fault.severity == Severity::Damage);
     let mut sentences: Vec<String> = damages.take(MAX_FAULTS).map(describe_fault).collect();
-    sentences.extend(report.lost.as_ref().and_then(describe_loss));
+    if !sentences.is_empty() {
+        sentences.extend(report.lost.as_ref().and_then(describe_loss));
+    }
     sentences
 }
 
 /// Describes the damage in the WAL or the raft snapshots.
-pub fn describe_file_faults<'a>(faults: impl Iterator<Item = &'a FileFault>) -> Vec<String> {
+pub(crate) fn describe_file_faults<'a>(faults: impl Iterator<Item = &'a FileFault>) -> Vec<String> {
     faults
         .filter(|fault| fault.severity == Severity::Damage)
         .take(MAX_FAULTS)
@@ -63,10 +41,6 @@ pub(crate) fn describe_file_fault(fault: &FileFault) -> String {
         (None, None) => String::new(),
     };
     format!("{prefix}{}", fault.words)
-}
-
-pub fn is_sound(report: &DbReport) -> bool {
-    matches!(report.verdict, Verdict::Sound | Verdict::Warning)
 }
 
 pub(crate) fn describe_fault(fault: &Fault) -> String {

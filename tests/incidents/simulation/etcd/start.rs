@@ -71,6 +71,12 @@ impl Network {
             )));
         }
 
+        if contents.identity.member == 0 {
+            return Err(Exit {
+                status: 2,
+                lines: vec!["panic: cannot use none as id".to_owned()],
+            });
+        }
         let (identity, now) = (contents.identity, clock::now());
         let fields = json!({"cluster-id": format!("{:x}", identity.cluster), "local-member-id": format!("{:x}", identity.member)});
         log.push(log_line("info", message, fields));

@@ -54,6 +54,17 @@ pub(super) const FAULTS: &[Fault] = &[
         settled: settled::crash_loops,
     },
     Fault {
+        name: "wal-head",
+        what: "the first page of the write-ahead log is zeroed, for which etcd has no message",
+        apply: |_, node| {
+            edit_stopped(node, &newest_segment(node)?, |bytes| {
+                bytes[..4096].fill(0);
+                Ok(())
+            })
+        },
+        settled: settled::crash_loops,
+    },
+    Fault {
         name: "wal-missing",
         what: "the write-ahead log is missing, but the database exists",
         apply: |_, node| {

@@ -5,11 +5,10 @@
 use std::sync::Arc;
 
 use diagnosis::preflight::Part;
-use docker_client::Engine;
 use machine::Machine;
-use machine::container::{HelperSpec, Reach, cleanup, names};
+use machine::container::{cleanup, names};
 use model::{Break, ProcessObservation, StartFault};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::account::{Lookup, look_up};
 use super::examination::Examination;
@@ -49,7 +48,14 @@ impl Examination<'_> {
             Box::pin(self.check_host(&container, process, node)).await;
         }
         let name = names::unique_helper_name(&process.name);
-        match Box::pin(self.start_helper(engine, &container, &name)).await {
+        match Box::pin(crate::postmortem::start_reader(
+            &self.examiner.settings,
+            engine,
+            &container,
+            &name,
+        ))
+        .await
+        {
             Ok(helper) => Box::pin(self.check_inside(&*helper, &container, process)).await,
             Err(error) if error.contains("source path does not exist") => {
                 self.report([Break::new(
@@ -103,40 +109,6 @@ impl Examination<'_> {
         {
             self.check_mounts(&*machine, &directories).await;
         }
-    }
-
-    async fn start_helper(
-        &self,
-        engine: &Engine,
-        container: &Value,
-        name: &str,
-    ) -> Result<Arc<dyn Machine>, String> {
-        let read_only = |mount: &Value| {
-            let source = if mount["Type"] == "volume" {
-                "Name"
-            } else {
-                "Source"
-            };
-            let is_stored = mount["Type"] == "volume" || mount["Type"] == "bind";
-            is_stored.then(|| json!({"Type": mount["Type"], "Source": mount[source], "Target": mount["Destination"], "ReadOnly": true}))
-        };
-        let info = engine.info().await.map_err(|it| it.to_string())?;
-        let spec = HelperSpec {
-            engine,
-            image: container["Image"].as_str().unwrap_or_default(),
-            binary: &self
-                .examiner
-                .settings
-                .helper
-                .load_binary(info["Architecture"].as_str().unwrap_or_default())?,
-            run_id: "preflight",
-            reach: Reach::Files(&Vec::from_iter(
-                mounts(container).into_iter().filter_map(read_only),
-            )),
-        };
-        spec.start_agent(name, &["agent"])
-            .await
-            .map_err(|it| it.to_string())
     }
 
     async fn check_inside(

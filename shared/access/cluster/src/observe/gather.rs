@@ -27,7 +27,9 @@ use super::http_listener::HttpListeners;
 use super::process_match::peer_endpoints;
 use super::recheck::{self, RecheckReason};
 use super::reference_list::{self, ReferenceList};
-use super::{EndpointProbes, GrpcSummary, Prober, SampleCache, named, neighbours, peer_traffic};
+use super::{
+    EndpointProbes, GrpcSummary, Prober, SampleCache, lost_history, named, neighbours, peer_traffic,
+};
 use crate::access::nodes::message_with_source;
 use crate::access::{Access, ExpectedCluster, SourceResult};
 
@@ -37,8 +39,10 @@ const HASH_REVISION_WAIT: Duration = Duration::from_millis(80);
 
 #[derive(Clone, Debug, Default)]
 pub struct ObserveOptions {
-    /// Whether to skip HashKV, which reads the whole database. `--watch` skips it.
+    /// Whether to skip HashKV and the check of the files, which read whole databases. `--watch` skips them.
     pub without_hash: bool,
+    /// The size up to which a database is copied to this machine if it cannot be checked where it is.
+    pub copy_bytes: Option<u64>,
     /// If set, signs of slowness start a measurement: a few seconds of sampling the metrics, read times and
     /// node load. The `Notify` is signalled when a measurement begins.
     pub investigate: Option<Arc<tokio::sync::Notify>>,
@@ -56,6 +60,7 @@ enum TaskResult {
     EndpointProbes(Box<EndpointProbes>),
     Peer(PeerTls),
     Hash(Endpoint, Probe<HashKv>),
+    ClusterUid(Endpoint, Option<String>),
 }
 
 /// Probes all members concurrently and combines the results. Each call has its own timeout, and each
@@ -67,7 +72,7 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         collector.probe_peer_ports(member);
     }
     let mut expected = access.expected.clone();
-    let mut report = access.report.clone();
+    let (mut report, cache_keys) = (access.report.clone(), access.cache_keys.clone());
     // The endpoints that the user named select the target cluster.
     let target = match report.via {
         Via::Endpoints => access.seeds.clone(),
@@ -150,6 +155,8 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         if let Some((_, hash)) = hashes.find(|(url, _)| Some(url.to_string()) == member.endpoint) {
             member.hash_kv = hash.clone();
         }
+        let endpoint = member.endpoint.as_ref();
+        member.cluster_uid = endpoint.and_then(|it| collector.cluster_uids.remove(it));
         // If only one metrics sample was taken, compare it with the one from the previous check.
         if let (Some(cache), Some(id)) = (&options.samples, member.id())
             && let Probe::Answered { value, .. } = &mut member.metrics
@@ -175,8 +182,14 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
         kubernetes: collector.kubernetes,
         manifest_folders,
     };
+    if let Some(earlier) = &expected.earlier {
+        lost_history::report(&mut observation, earlier, &cache_keys);
+    }
     super::member_files::read_unresponsive(&mut observation, &settings.nodes).await;
     super::member_files::compare(&mut observation, &settings.nodes).await;
+    if !options.without_hash && !options.only_known {
+        crate::postmortem::check_members(&mut observation, &settings, options.copy_bytes).await;
+    }
     // Measure any slowness. If the data differs, find out whether one member has all the writes of another.
     super::window::add(&mut observation, &listeners, &collector.responses, options).await;
     if !options.without_hash {
@@ -203,6 +216,9 @@ struct Collector {
     /// Each endpoint's complete results.
     probes: Vec<EndpointProbes>,
     hashes: Vec<(Endpoint, Probe<HashKv>)>,
+    wants_uid: bool,
+    /// The UID that each endpoint has stored.
+    cluster_uids: BTreeMap<String, String>,
     /// The latest time at which `hash_revisions` is chosen. The first answer sets it.
     hash_deadline: Option<Instant>,
     /// The revision for HashKV of each cluster that answers, once they are fixed.
@@ -235,6 +251,8 @@ impl Collector {
             response_receiver,
             probes: Vec::new(),
             hashes: Vec::new(),
+            wants_uid: !options.only_known && !options.without_hash,
+            cluster_uids: BTreeMap::new(),
             hash_deadline: None,
             hash_revisions: None,
             hashed_at_latest: BTreeSet::new(),
@@ -370,6 +388,15 @@ impl Collector {
         if response.header.is_some() && self.hash_deadline.is_none() {
             self.hash_deadline = Some(Instant::now() + HASH_REVISION_WAIT);
         }
+        if let Some(client) = response.client.clone()
+            && response.header.is_some()
+            && self.wants_uid
+        {
+            let endpoint = response.endpoint.clone();
+            self.tasks.spawn(async move {
+                TaskResult::ClusterUid(endpoint, lost_history::cluster_uid(&client).await)
+            });
+        }
         let response = Arc::new(response);
         // A member that answers after the revisions were chosen is hashed at once.
         if let (Some(revisions), Some(header)) = (&mut self.hash_revisions, response.header) {
@@ -385,6 +412,10 @@ impl Collector {
             TaskResult::EndpointProbes(probes) => self.probes.push(*probes),
             TaskResult::Peer(peer) => self.peer_handshakes.push(peer),
             TaskResult::Hash(endpoint, hash) => self.hashes.push((endpoint, hash)),
+            TaskResult::ClusterUid(endpoint, uid) => {
+                self.cluster_uids
+                    .extend(uid.map(|uid| (endpoint.to_string(), uid)));
+            }
         }
     }
 
@@ -423,8 +454,6 @@ impl Collector {
             list = reference_list::choose(&self.probes, &self.processes, &expected.members);
         }
         super::overwritten::correct(&mut list.members, &self.processes, &self.probes);
-        let note = reference_list::replaced_cluster_note(&list, &self.probes, expected);
-        self.notes.extend(note);
         list
     }
 

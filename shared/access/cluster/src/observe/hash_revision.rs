@@ -23,15 +23,19 @@ pub(super) fn lowest_revisions(
     revisions
 }
 
-/// Returns the clusters whose members have hashed one revision after different compactions, with that revision.
+/// Returns the clusters whose members have hashed one revision after different compactions, with the revision
+/// at which to hash them again.
 pub(super) fn with_several_compactions<'h>(
     hashes: impl Iterator<Item = &'h HashKv>,
 ) -> BTreeMap<ClusterId, i64> {
     let (mut first, mut several) = (BTreeMap::new(), BTreeMap::new());
     for hash in hashes {
         let key = (hash.header.cluster_id, hash.revision);
-        if *first.entry(key).or_insert(hash.compact_revision) != hash.compact_revision {
-            several.insert(key.0, key.1);
+        let earlier = *first.entry(key).or_insert(hash.compact_revision);
+        if earlier != hash.compact_revision {
+            // For the revision of a compaction, a member repeats the hash that it saved just before it.
+            let is_saved = earlier.max(hash.compact_revision) == hash.revision;
+            several.insert(key.0, if is_saved { LATEST } else { key.1 });
         }
     }
     several

@@ -12,6 +12,7 @@ mod history_hashes;
 mod http_listener;
 mod joins;
 mod login;
+mod lost_history;
 mod member_files;
 mod named;
 mod neighbours;

@@ -6,12 +6,11 @@
 use std::collections::BTreeMap;
 
 use diagnosis::rules::{bootstrap_ids, parse_initial_cluster};
-use model::{AccessReport, ClusterId, ListSource, ListedMember, ProcessObservation, ProcessState};
+use model::{ClusterId, ListSource, ListedMember, ProcessObservation, ProcessState};
 use recovery::supersedes;
 
 use super::EndpointProbes;
 use super::process_match::logged_identity;
-use crate::access::ExpectedCluster;
 
 /// The member list with which all other observations are compared.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -219,46 +218,6 @@ fn most_advanced_list(
     })
 }
 
-/// Returns a warning if a larger, different cluster was cached at the same addresses. Without the warning, a
-/// member that was bootstrapped again by mistake would look like a healthy cluster.
-///
-/// If the cluster began with one member, as with kubeadm, bootstrapping that member again yields the old ids.
-/// The new cluster is recognised by a revision below the cached revision.
-pub(crate) fn replaced_cluster_note(
-    list: &ReferenceList,
-    probes: &[EndpointProbes],
-    expected: &ExpectedCluster,
-) -> Option<String> {
-    let cached = &expected.members;
-    let cluster_id = list.cluster_id?;
-    let mut urls = list.members.iter().flat_map(|member| &member.peer_urls);
-    let was_larger = cached.len() > list.members.len();
-    let shares_address = urls.any(|url| cached.iter().any(|old| old.peer_urls.contains(url)));
-    let headers = probes.iter().filter_map(EndpointProbes::header);
-    let cluster_headers = headers.filter(|header| header.cluster_id == cluster_id);
-    let revision = cluster_headers.map(|header| header.revision).max();
-    // The revision shows that this cluster was recovered from the cached one, so the change was intended.
-    if revision.is_some_and(|revision| supersedes(revision, expected.revision)) {
-        return None;
-    }
-    let is_still_listed = |old: &ListedMember| list.members.iter().any(|new| new.id == old.id);
-    let has_kept_revision = revision.is_some_and(|revision| revision >= expected.revision);
-    let is_same_cluster = cached.iter().any(is_still_listed) && has_kept_revision;
-    if !was_larger || !shares_address || is_same_cluster {
-        return None;
-    }
-    let names: Vec<String> = cached.iter().map(ListedMember::label).collect();
-    Some(format!(
-        "{}, with {} members ({}). That cluster has the data, and this one may have been created \
-         by mistake. If the change was intended, delete the file listed by `grep -l {} \
-         ${{XDG_CACHE_HOME:-~/.cache}}/kubectl-etcd/topology/*`",
-        AccessReport::REPLACED_CLUSTER_PREFIX,
-        cached.len(),
-        names.join(", "),
-        cached.first()?.id
-    ))
-}
-
 fn term(probes: &EndpointProbes) -> Option<u64> {
     probes.header().map(|header| header.raft_term)
 }
@@ -450,28 +409,5 @@ mod tests {
         // A one-member cluster is accepted if no other cluster lists it.
         let list = choose(&[rebootstrapped_member()], &[], &[]);
         assert_eq!(list.cluster_id, Some(ClusterId(8)));
-    }
-
-    #[test]
-    fn a_smaller_cluster_at_a_cached_address_is_reported() {
-        let known: Vec<ListedMember> = [1, 2, 3].map(entry).to_vec();
-        let note_for = |answer: EndpointProbes, members: &[ListedMember], revision: i64| {
-            let earlier = ExpectedCluster {
-                members: members.to_vec(),
-                revision,
-                ..ExpectedCluster::default()
-            };
-            let probes = [answer];
-            replaced_cluster_note(&choose(&probes, &[], members), &probes, &earlier)
-        };
-        let note = note_for(rebootstrapped_member(), &known, 0).unwrap();
-        assert!(note.contains("3 members (m1, m2, m3)"), "{note}");
-        assert_eq!(note_for(rebootstrapped_member(), &[], 0), None);
-        // A cluster that was shrunk on purpose keeps its revision. One that was bootstrapped again does
-        // not.
-        let smaller = || probes(1, &[1, 2], true);
-        let revision = smaller().header().unwrap().revision;
-        assert_eq!(note_for(smaller(), &known, revision), None);
-        assert!(note_for(smaller(), &known, revision + 1).is_some());
     }
 }

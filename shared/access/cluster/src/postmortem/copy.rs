@@ -21,7 +21,7 @@ const QUEUED_CHUNKS: usize = 16;
 pub(super) enum CopyError {
     #[error(transparent)]
     Engine(#[from] EngineError),
-    #[error("its size is {} MiB; to read it anyway, add `--read-db={}`", bytes.div_ceil(1 << 20), bytes.div_ceil(1 << 20))]
+    #[error("its size is {} MiB; to read it anyway, run `kubectl etcd-health --read-db={}`", bytes.div_ceil(1 << 20), bytes.div_ceil(1 << 20))]
     TooLarge { bytes: u64 },
     #[error("the temporary directory does not have enough space for a copy of {} MiB", bytes.div_ceil(1 << 20))]
     NoSpace { bytes: u64 },

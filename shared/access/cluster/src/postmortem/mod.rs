@@ -1,16 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Checks a crashed member's data files if they are reachable, and adds the damaged pages and lost
-//! objects to the finding from its log.
+//! Checks the files of the members that do not serve. The result decides their repair, whatever etcd has logged.
 
-mod candidate;
+mod check;
+mod container;
 mod copy;
-
-mod location;
-mod read;
+mod download;
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod tests;
 
-pub(crate) use location::engine;
-pub use read::{PostmortemOptions, add_evidence};
+pub(crate) use check::{check_members, check_on};
+pub(crate) use container::{engine, start_reader};

@@ -1,26 +1,31 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Tests the evidence that damaged and intact data directories add to a finding.
+//! Tests what damaged and intact data directories make of a member's finding.
 
 use std::fs;
 use std::path::Path;
 
-use diagnosis::report::Assessment;
+use diagnosis::report::Finding;
 use diagnosis::rules::assess;
+use etcd_files::FileCheck;
 use jiff::Timestamp;
 use model::{
     AccessReport, EtcdConfig, ListSource, ListedMember, LogTail, MemberId, MemberObservation,
     OBSERVATION_SCHEMA, Observation, Probe, ProcessKind, ProcessObservation, ProcessState, Via,
 };
 
-use super::{PostmortemOptions, add_evidence};
+use super::download::from_node;
+use crate::access::args::AccessArgs;
+use crate::access::{DiscoveredNode, Environment, Settings, read_storage};
 
 const LOG: &str = "2026-12-01 10:00:00.000000 I | etcdmain: etcd Version: 3.4.23\n\
     panic: freepages: failed to get all reachable pages (page 5: multiple references)\n\n\
     goroutine 99 [running]:\n";
 
-/// Returns the assessment of one local member with this state and log.
-fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
+/// Checks one local member that has exited with this log, and returns its finding.
+async fn finding(data_dir: &Path, log: &str) -> Finding {
+    let machine = machine::local(&Default::default()).unwrap();
+    let storage = read_storage(machine.as_ref(), data_dir.display().to_string(), None).await;
     let identity = etcd_files::wal_identity(&data_dir.join("member/wal"));
     let member = ListedMember {
         id: MemberId(identity.map_or(7, |identity| identity.member_id)),
@@ -34,6 +39,10 @@ fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
         seen_on: "this machine".to_owned(),
         state_text: "failed".to_owned(),
         exit_code: Some(2),
+        host: Some(model::HostFacts {
+            storage: Some(storage),
+            ..Default::default()
+        }),
         config: EtcdConfig::from_command(["etcd", "--name=etcd-n1", &data_dir], []),
         log: Probe::answered(
             LogTail {
@@ -42,9 +51,13 @@ fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
             },
             std::time::Duration::ZERO,
         ),
-        ..ProcessObservation::new(ProcessKind::LocalProcess, "etcd".to_owned(), state)
+        ..ProcessObservation::new(
+            ProcessKind::LocalProcess,
+            "etcd".to_owned(),
+            ProcessState::Exited,
+        )
     };
-    assess(Observation {
+    let mut observation = Observation {
         schema: OBSERVATION_SCHEMA.to_owned(),
         taken_at: Timestamp::now(),
         access: AccessReport::new(Via::Local, "this machine".to_owned()),
@@ -61,7 +74,19 @@ fn assessment(data_dir: &Path, state: ProcessState, log: &str) -> Assessment {
         unfinished_runs: Vec::new(),
         kubernetes: None,
         manifest_folders: Vec::new(),
-    })
+    };
+    let settings = Settings::merge(&AccessArgs::default(), &Environment::default(), None).unwrap();
+    settings.nodes.set(vec![DiscoveredNode {
+        machine: Ok(machine),
+        installation: None,
+        names: Vec::new(),
+        is_from_member_list: false,
+    }]);
+    super::check_members(&mut observation, &settings, None).await;
+    let mut findings = assess(observation).findings.into_iter();
+    findings
+        .find(|it| it.subject.to_string() == "member etcd-n1")
+        .unwrap()
 }
 
 /// Creates a data directory from the fixtures, and applies `change` to the database.
@@ -79,29 +104,25 @@ fn data_dir(change: impl FnOnce(&mut Vec<u8>)) -> tempfile::TempDir {
     dir
 }
 
-/// Checks the files and returns all evidence.
-fn evidence(mut assessment: Assessment) -> Vec<String> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .unwrap();
-    let options = PostmortemOptions::default();
-    options.nodes.set(vec![crate::access::DiscoveredNode {
-        machine: Ok(machine::local(&Default::default()).unwrap()),
-        installation: None,
-        names: Vec::new(),
-        is_from_member_list: false,
-    }]);
-    runtime.block_on(add_evidence(&mut assessment, &options));
-    let findings = assessment.findings.iter();
-    findings
-        .flat_map(|finding| &finding.evidence)
-        .map(|item| format!("{} ({})", item.text, item.source))
-        .collect()
+fn evidence(finding: &Finding) -> String {
+    Vec::from_iter(finding.evidence.iter().map(|it| it.text.as_str())).join("\n")
 }
 
-#[test]
-fn the_damaged_page_is_reported_with_the_panic() {
+async fn download(data_dir: &Path, limit: u64) -> FileCheck {
+    let machine = machine::local(&Default::default()).unwrap();
+    let storage = read_storage(machine.as_ref(), data_dir.display().to_string(), None).await;
+    from_node(machine.as_ref(), &storage, limit).await
+}
+
+fn damage_log(data_dir: &Path) {
+    let segment = data_dir.join("member/wal/0000000000000000-0000000000000000.wal");
+    let mut bytes = fs::read(&segment).unwrap();
+    bytes[600..640].fill(0xaa);
+    fs::write(segment, bytes).unwrap();
+}
+
+#[tokio::test]
+async fn the_damaged_page_is_reported_with_the_panic() {
     // The leaf of the bucket `key`: the one with the most elements.
     let mut page = 0;
     let dir = data_dir(|bytes| {
@@ -111,60 +132,60 @@ fn the_damaged_page_is_reported_with_the_panic() {
         page = leaves.max_by_key(|page| bytes[page * 4096 + 10]).unwrap();
         bytes[page * 4096 + 8] = 0x40;
     });
-    let found = evidence(assessment(dir.path(), ProcessState::Exited, LOG)).join("\n");
+    let finding = finding(dir.path(), LOG).await;
+    assert_eq!(finding.id, "db-multiref");
+    let found = evidence(&finding);
     assert!(found.contains("multiple references"), "{found}");
-    let command = format!("(kubectl etcd-health db {})", dir.path().display());
-    assert!(found.contains(&command), "{found}");
     assert!(found.contains(&format!("page {page}, offset {}", page * 4096)));
     assert!(found.contains("lost the newest state of"), "{found}");
     assert!(found.contains(" pods ("), "{found}");
 }
 
-#[test]
-fn sound_files_are_reported_as_sound() {
+#[tokio::test]
+async fn sound_files_are_reported_as_sound() {
     let dir = data_dir(|_| ());
-    let found = evidence(assessment(dir.path(), ProcessState::Exited, LOG)).join("\n");
+    let found = evidence(&finding(dir.path(), LOG).await);
     assert!(
         found.contains("every page of the database is sound"),
         "{found}"
     );
 }
 
-#[test]
-fn files_are_read_only_after_a_crash_that_concerns_them() {
-    let dir = data_dir(|bytes| bytes.truncate(5000));
-    let log = LOG.replace("panic: freepages", "etcdmain: something");
-    let log = log.replace("multiple references", "else");
-    let read = |state, log: &str| {
-        let found = evidence(assessment(dir.path(), state, log)).join("\n");
-        found.contains("kubectl etcd-health db")
-    };
-    assert!(read(ProcessState::Exited, LOG));
-    assert!(!read(ProcessState::Exited, &log));
-    assert!(!read(ProcessState::Paused, LOG));
+#[tokio::test]
+async fn the_files_decide_whatever_etcd_has_logged() {
+    let unknown = LOG.replace(
+        "freepages: failed to get all reachable pages",
+        "something new",
+    );
+    let unknown = unknown.replace("multiple references", "else");
+    let (truncated, with_bad_log) = (data_dir(|bytes| bytes.truncate(5000)), data_dir(|_| ()));
+    damage_log(with_bad_log.path());
+    for dir in [truncated, with_bad_log] {
+        for log in [unknown.as_str(), ""] {
+            let finding = finding(dir.path(), log).await;
+            assert_eq!(finding.id, "files-damaged", "{finding:?}");
+        }
+    }
+    let sound = data_dir(|_| ());
+    assert_eq!(finding(sound.path(), &unknown).await.id, "unlisted-fatal");
 }
 
 #[tokio::test]
 async fn a_damaged_wal_is_found_in_memory_and_the_size_limit_applies() {
     let dir = data_dir(|_| ());
-    let data = dir.path().display().to_string();
-    let wal = format!("{data}/member/wal");
-    let machine = machine::local(&Default::default()).unwrap();
-    let check = |limit| super::read::check_remote(machine.as_ref(), &data, &wal, limit);
-    assert!(check(u64::MAX).await.unwrap()[0].contains("every page"));
+    for (limit, reason) in [(u64::MAX, "every page"), (1, "--read-db=1")] {
+        let found = download(dir.path(), limit).await;
+        assert!(
+            matches!(&found, FileCheck::NotChecked(it) if it.contains(reason)),
+            "{found:?}"
+        );
+    }
+    damage_log(dir.path());
+    let found = download(dir.path(), u64::MAX).await;
     assert!(
-        check(1)
-            .await
-            .unwrap_err()
-            .to_string()
-            .contains("--read-db=1")
+        matches!(&found, FileCheck::Damaged(it) if it[0].contains(".wal, offset")),
+        "{found:?}"
     );
-    let segment = format!("{wal}/0000000000000000-0000000000000000.wal");
-    let mut bytes = fs::read(&segment).unwrap();
-    bytes[600..640].fill(0xaa);
-    fs::write(segment, bytes).unwrap();
-    let found = check(u64::MAX).await.unwrap();
-    assert!(found[0].contains(".wal, offset"), "{found:?}");
 }
 
 #[tokio::test]
@@ -182,13 +203,8 @@ async fn writes_that_a_well_formed_tree_has_lost_are_found_in_memory_and_on_disk
             page[32 + key_bytes..].fill(0);
         }
     });
-    let data = dir.path().display().to_string();
-    let wal = format!("{data}/member/wal");
-    let machine = machine::local(&Default::default()).unwrap();
-    let in_memory = super::read::check_remote(machine.as_ref(), &data, &wal, u64::MAX).await;
-    let crashed = assessment(dir.path(), ProcessState::Exited, LOG);
-    let on_disk = std::thread::spawn(|| evidence(crashed)).join().unwrap();
-    for found in [in_memory.unwrap(), on_disk].map(|found| found.join("\n")) {
+    let in_memory = format!("{:?}", download(dir.path(), u64::MAX).await);
+    for found in [in_memory, evidence(&finding(dir.path(), LOG).await)] {
         assert!(found.contains("has lost its latest writes"), "{found}");
         assert!(!found.contains("is sound"), "{found}");
     }

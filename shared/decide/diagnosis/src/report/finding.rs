@@ -126,11 +126,16 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// Whether its log signatures, or those of its symptoms, concern the database, the raft snapshots or the WAL.
+    /// Whether it, or one of its symptoms, concerns the database, the raft snapshots or the WAL.
     pub fn reports_damaged_files(&self) -> bool {
-        std::iter::once(&self.id)
-            .chain(&self.symptoms)
-            .filter_map(|id| etcd_logs::catalogue().ok()?.get(id.as_str()))
-            .any(|it| it.is_about_files() && it.severity >= etcd_logs::Severity::Error)
+        std::iter::once(&self.id).chain(&self.symptoms).any(|id| {
+            let signature = etcd_logs::catalogue()
+                .ok()
+                .and_then(|it| it.get(id.as_str()));
+            *id == crate::rules::family::files::DAMAGED.id
+                || signature.is_some_and(|it| {
+                    it.is_about_files() && it.severity >= etcd_logs::Severity::Error
+                })
+        })
     }
 }

@@ -62,6 +62,7 @@ const FAMILIES: &[Family] = &[
     family::servers::FAMILY,
     family::expiry::FAMILY,
     family::logs::FAMILY,
+    family::files::FAMILY,
     family::identity::FAMILY,
     family::process::FAMILY,
     family::reachability::FAMILY,

@@ -4,7 +4,7 @@
 
 use planner::{Activity, Hazard, Need, Plan, Proposal, Remedy, StartSafety, Urgency};
 
-use super::family::storage;
+use super::family::{files, storage};
 use super::rank;
 use crate::blockers::would_fail;
 
@@ -60,6 +60,9 @@ fn proposals_of(view: &ClusterView<'_>, position: usize, finding: &mut Finding) 
     // What its data needs shows only once it can start on the right directory.
     if finding.rank == super::family::start::RANK {
         return vec![proposal];
+    }
+    if let Some(remedy) = files::advise_node_access(view, member, finding) {
+        proposal.remedy = remedy;
     }
     let has_operation = finding.remedy.has_operation();
     if let StartSafety::Unsafe { hazard, evidence } = view.start_safety(member)

@@ -48,9 +48,19 @@ pub fn election_wait(observation: &Observation) -> Option<Duration> {
     waits.max()
 }
 
-/// Whether a member may have stopped, started or lost its leader during the measurement.
+/// Whether a compaction or a lagging member has kept the hashes from being compared, or a member may have
+/// stopped, started or lost its leader during the measurement.
 pub fn is_needed(observation: &Observation) -> bool {
     let view = ClusterView::new(observation);
+    for (member, _) in view.compare_hashes(|_| true).missing {
+        let hash = &member.observed.hash_kv;
+        let is_compacted = hash
+            .error()
+            .is_some_and(|it| it.kind == ProbeErrorKind::Compacted);
+        if view.quorum_holds() && (is_compacted || hash.value().is_some()) {
+            return true;
+        }
+    }
     let latencies = Vec::from_iter(view.responding_members().filter_map(Latency::from_member));
     // If every member's last read hangs, the quorum that was seen at first may be gone.
     let has_stalled = view.quorum_holds() && latencies.iter().all(Latency::is_still_waiting);

@@ -3,7 +3,8 @@
 //! Lists the checks whose input is missing, so that a report without findings claims no more than
 //! was seen. A member that did not answer has a finding instead.
 
-use model::Probe;
+use etcd_files::{Comparison, FileCheck};
+use model::{Probe, ProbeErrorKind};
 
 use super::family::space::is_quota_guessed;
 use super::{ClusterView, MemberView};
@@ -18,12 +19,16 @@ pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
             member_entries = skipped_for_member(member);
         }
         member_entries.extend(unknown_address(member));
+        member_entries.extend(unread_node(member));
+        if member.is_voter()
+            && member.answers_as_listed
+            && view.observation.hash_revision.is_none()
+            && let Comparison::NotCompared(reason) = view.compare_data()
+        {
+            member_entries.push(skipped(member, &["data"], reason));
+        }
         for failure in member.start_chain().iter().flat_map(|it| &it.unchecked) {
-            member_entries.push(SkippedChecks {
-                checks: vec![failure.check.name().to_owned()],
-                members: vec![member.label().to_owned()],
-                reason: failure.reason.clone(),
-            });
+            member_entries.push(skipped(member, &[failure.check.name()], &failure.reason));
         }
         for skipped in member_entries {
             let is_same = |other: &&mut SkippedChecks| {
@@ -38,16 +43,42 @@ pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
     entries
 }
 
+fn skipped(member: &MemberView<'_>, checks: &[&str], reason: impl Into<String>) -> SkippedChecks {
+    SkippedChecks {
+        checks: Vec::from_iter(checks.iter().map(|it| (*it).to_owned())),
+        members: vec![member.label().to_owned()],
+        reason: reason.into(),
+    }
+}
+
+/// Says what could hide a second fault of a member that does not respond.
+fn unread_node(member: &MemberView<'_>) -> Option<SkippedChecks> {
+    if let Some(FileCheck::NotChecked(reason)) = member.file_check() {
+        let reason = base::terminal::printable(reason);
+        return (!member.observed.answered()).then(|| skipped(member, &["files"], reason));
+    }
+    // Only this error looks like a complete explanation.
+    let rejections = [
+        ProbeErrorKind::CertificateExpired,
+        ProbeErrorKind::ClientCertificate,
+    ];
+    member.no_response_error(&rejections)?;
+    let reason = "a certificate was rejected, and `--ssh` does not name its node";
+    let checks = ["data", "process", "logs", "files"];
+    member
+        .observed
+        .process
+        .is_none()
+        .then(|| skipped(member, &checks, reason))
+}
+
 /// Reports the address check as skipped if the node was read but showed no IP address. This also
 /// applies to a member that did not answer, because a changed address may be the cause.
 fn unknown_address(member: &MemberView<'_>) -> Option<SkippedChecks> {
-    (member.host().is_some() && member.node_addresses().is_empty()).then(|| SkippedChecks {
-        checks: vec!["address".to_owned()],
-        members: vec![member.label().to_owned()],
-        reason:
-            "`ip` is not installed or lists no address, or etcd's unit or manifest was not found"
-                .to_owned(),
-    })
+    let reason =
+        "`ip` is not installed or lists no address, or etcd's unit or manifest was not found";
+    (member.host().is_some() && member.node_addresses().is_empty())
+        .then(|| skipped(member, &["address"], reason))
 }
 
 /// Lists the checks that lack their input for a member that answered, grouped by reason.

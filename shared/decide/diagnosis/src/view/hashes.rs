@@ -5,6 +5,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use etcd_files::Comparison;
 use model::{Alarm, AlarmKind, HashKv, MemberId, Probe};
 
 use super::{ClusterView, MemberView, labels};
@@ -123,11 +124,53 @@ impl ClusterView<'_> {
         oldest != newest && newest != revision
     }
 
+    /// Compares the voters that answer. The difference names their groups.
+    pub fn compare_data(&self) -> Comparison<String> {
+        let (hashes, voters) = (self.compare_hashes(|_| true), self.responding_members());
+        let voters = Vec::from_iter(voters.filter(|it| it.is_voter()));
+        if hashes.differs() {
+            return Comparison::Differs(hashes.describe());
+        }
+        for (a, b) in voters
+            .iter()
+            .flat_map(|a| voters.iter().map(move |b| (a, b)))
+        {
+            if self.data_differs(a, b) {
+                return Comparison::Differs(format!("{} and {} disagree", a.label(), b.label()));
+            }
+        }
+        let answering = self.voters().filter(|it| it.answers_as_listed).count();
+        match hashes.missing.first() {
+            _ if answering == 1 && self.quorum.voters == 1 => Comparison::Agrees,
+            _ if answering < 2 => Comparison::not_compared("no other voter responds"),
+            Some((member, why)) if self.observation.hash_revision.is_some() => {
+                Comparison::NotCompared(format!("{} has no comparable hash: {why}", member.label()))
+            }
+            Some(_) => Comparison::not_compared("no hashes were requested"),
+            None => Comparison::Agrees,
+        }
+    }
+
+    /// Compares one member's data with that of a quorum.
+    pub fn compare_with_quorum(&self, member: &MemberView<'_>) -> Comparison<String> {
+        let groups = self.compare_hashes(|_| true).groups;
+        let is_confirmed = groups.first().is_some_and(|(_, group)| {
+            group.len() >= self.quorum.quorum && group.iter().any(|it| it.id() == member.id())
+        });
+        match self.compare_data() {
+            _ if is_confirmed && !self.has_wrong_data(member.id()) => Comparison::Agrees,
+            Comparison::Agrees if self.quorum.voters > 1 => {
+                Comparison::not_compared("too few voters respond")
+            }
+            other => other,
+        }
+    }
+
     /// Whether every voter is known to hold the same data.
     pub(crate) fn data_is_equal(&self) -> bool {
         let groups = self.compare_hashes(|_| true).groups;
         matches!(&groups[..], [(_, equal)] if equal.len() == self.quorum.voters)
-            && self.voters().all(|m| self.voters_ahead_of(m).is_empty())
+            && self.compare_data() == Comparison::Agrees
     }
 
     /// Whether a member's data differs from a quorum's, or etcd has marked it as corrupt.

@@ -4,7 +4,7 @@
 
 use etcd_logs::MemberState;
 use model::{
-    MemberObservation, Observation, Probe, ProbeError, ProbeErrorKind, ProcessState, ReadProbe,
+    MemberObservation, Observation, Probe, ProbeError, ProbeErrorKind, ProcessState, ReadProbe, Via,
 };
 
 use super::log_reading::LogReading;
@@ -118,11 +118,21 @@ fn health_after_error(
     }
     // A pod's status is not trusted here, because the Kubernetes API keeps it after the machine is gone.
     let is_seen_on_node = member.process.as_ref().is_some_and(|p| p.pod.is_none());
+    let is_crashing = process_state(member) == Some(ProcessState::Restarting);
+    // Its kubelet has just served a log that ends in a crash, so the machine is there and etcd is not.
+    let is_tunnelled = matches!(
+        observation.access.via,
+        Via::ApiPortforward | Via::ApiExec | Via::ApiHelper
+    );
+    let has_crashed_pod = is_tunnelled && is_crashing && member.is_heard_by_peers != Some(true);
     match error.kind {
+        ProbeErrorKind::NoRoute | ProbeErrorKind::Other if has_crashed_pod => {
+            unhealthy("is in a crash loop")
+        }
         ProbeErrorKind::DialTimeout | ProbeErrorKind::NoRoute => unknown("is unreachable"),
         // etcd opens its ports before its database, so each failing start accepts connections briefly.
         ProbeErrorKind::HandshakeTimeout | ProbeErrorKind::Other
-            if is_seen_on_node && process_state(member) == Some(ProcessState::Restarting) =>
+            if is_seen_on_node && is_crashing =>
         {
             unhealthy("is in a crash loop")
         }

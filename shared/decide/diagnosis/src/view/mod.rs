@@ -250,7 +250,7 @@ impl<'a> MemberView<'a> {
         !self.answers_as_listed
             && (health::lists_only_itself(self.observed)
                 || cause().is_some_and(damages_data)
-                || self.replica().is_some_and(|it| !it.damage.is_empty()))
+                || !self.damage().is_empty())
     }
 
     pub fn label(&self) -> &'a str {

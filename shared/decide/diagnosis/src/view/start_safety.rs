@@ -42,10 +42,10 @@ impl ClusterView<'_> {
         // The comparison has read more than any other check of the data, and a log can be outdated.
         let in_data = self.hazard_in_data(member).filter(|_| !is_intact);
         let in_log = (member.has_lost_its_data() && !is_intact).then(|| {
-            (
-                Hazard::Damaged,
-                "its log reports damaged or missing data".to_owned(),
-            )
+            let in_files = member.damage().first();
+            let evidence =
+                in_files.map_or("its log reports damaged or missing data", String::as_str);
+            (Hazard::Damaged, base::terminal::printable(evidence))
         });
         let in_database = member.damage_in_files(is_intact);
         if let Some((hazard, evidence)) = in_data

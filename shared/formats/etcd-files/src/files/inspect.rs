@@ -263,7 +263,7 @@ fn total_segment_bytes(dir: &Path) -> u64 {
 }
 
 /// Returns the worst verdict of the database, the WAL, the raft snapshots and their comparison.
-fn verdict(report: &FilesReport) -> Verdict {
+pub(super) fn verdict(report: &FilesReport) -> Verdict {
     let database = report.database.as_ref().map(|database| database.verdict);
     // If the files changed during the check, any fault may be an effect of timing.
     if database == Some(Verdict::Unknown) || !report.changed.is_empty() {

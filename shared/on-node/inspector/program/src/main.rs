@@ -12,7 +12,7 @@
 //! | `remains` | The `Remains` for a `Location` and a `Search`, which are one line of JSON on standard input |
 //! | `log DIRECTORY` | The `WalHistory`, or `null` if the log has a fault |
 //! | `contents` | The answer to a `Location` and a `Query`, which are one line of JSON on standard input |
-//! | `describe DATA_DIRECTORY WAL_DIRECTORY` | Sentences about the damage |
+//! | `check DATA_DIRECTORY [WAL_DIRECTORY]` | A `FileCheck` |
 //! | `raft SEGMENT DATABASE` | The `WalTail` and the `DatabaseState` |
 //! | `members SNAP_DIRECTORY WAL_DIRECTORY` | The member list, read without the database |
 //! | `find SEGMENT ENTRY` | Whether the segment has an `EntryId`, which is given as JSON |
@@ -103,18 +103,12 @@ fn run(command: &str, paths: &[PathBuf]) -> Result<(), Box<dyn Error>> {
             print(&remains.map_err(|it| it as Box<dyn Error>)?)
         }
         ("log", [directory]) => print(&sound_history(directory)?),
-        ("describe" | "damage", [data_dir, wal_dir]) => {
-            let wal_dir = Some(wal_dir.clone()).filter(|it| *it != data_dir.join("member/wal"));
+        ("check", [data_dir, wal_dir @ ..]) => {
             let options = etcd_files::InspectOptions {
                 check: CheckOptions::default(),
-                wal_dir,
+                wal_dir: wal_dir.first().cloned(),
             };
-            let report = etcd_files::inspect(data_dir, &options, &|_| ())?;
-            let mut sentences = etcd_files::sentences::describe_files(&report);
-            sentences.retain(|_| {
-                command == "describe" || report.verdict == etcd_files::Verdict::Damaged
-            });
-            print(&sentences)
+            print(&etcd_files::FileCheck::read(data_dir, &options))
         }
         ("raft", [segment, database]) => {
             let database = finish(read_database_state(|offset, bytes| {

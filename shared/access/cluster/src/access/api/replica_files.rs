@@ -4,12 +4,14 @@
 
 use std::time::Duration;
 
+use etcd_files::FileCheck;
 use kubernetes::stateful_set::connect_with_shell;
 use kubernetes::{EtcdPod, KubeTarget};
 use model::{FileSystem, LogContent, ProcessState};
 use node_helper::Outcome;
 
 use crate::access::source::machine::read_storage;
+use crate::postmortem::check_on;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -42,13 +44,7 @@ async fn read(target: &KubeTarget, pod: &mut EtcdPod, helper: &[u8]) -> Option<(
         process.config.get("data-dir")?.to_owned(),
         process.config.urls("wal-dir").pop(),
     );
-    let wal = wal_dir
-        .clone()
-        .unwrap_or_else(|| format!("{data_dir}/member/wal"));
-    let damage: Vec<String> = machine
-        .inspect(&["damage", &data_dir, &wal])
-        .await
-        .unwrap_or_default();
+    let files = check_on(machine.as_ref(), &data_dir, wal_dir.as_deref()).await;
     let space = machine.run_helper(&["space", &data_dir], &[]).await.ok()?;
     let mut storage = read_storage(machine.as_ref(), data_dir.clone(), wal_dir).await;
     if let Ok(
@@ -70,16 +66,14 @@ async fn read(target: &KubeTarget, pod: &mut EtcdPod, helper: &[u8]) -> Option<(
     }
     // Files that etcd changed meanwhile can look damaged.
     has_no_etcd().await?;
-    if !damage.is_empty()
-        || storage
-            .raft
-            .as_ref()
-            .is_some_and(|it| it.log == LogContent::Absent)
+    let raft = storage.raft.as_ref();
+    if matches!(files, Ok(FileCheck::Damaged(_)))
+        || raft.is_some_and(|it| it.log == LogContent::Absent || it.is_database_missing)
     {
         (process.state, process.state_text) =
             (ProcessState::Exited, "Running without etcd".to_owned());
     }
-    process.pod.as_mut()?.replica.as_mut()?.damage = damage;
+    process.setup.files = Some(files.unwrap_or_else(FileCheck::NotChecked));
     process.host.get_or_insert_default().storage = Some(storage);
     Some(())
 }

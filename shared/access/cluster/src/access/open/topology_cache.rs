@@ -27,6 +27,11 @@ pub struct Topology {
     /// The cluster's latest revision when this was saved.
     #[serde(default)]
     pub revision: i64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub term: Option<u64>,
+    /// The UID of the namespace kube-system.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_uid: Option<String>,
     /// The lookup keys. See [`CacheKeys`].
     #[serde(default)]
     pub keys: BTreeSet<String>,
@@ -70,7 +75,7 @@ pub struct CacheKeys {
     context: Option<String>,
     /// The `host:port` of each endpoint from which the search for members starts (the seeds).
     endpoints: BTreeSet<String>,
-    /// The fingerprint of etcd's CA. Without it, endpoints are not used as keys.
+    /// The fingerprint of etcd's CA, or else of the ssh destinations. Without it, endpoints are not used as keys.
     ca: Option<String>,
 }
 
@@ -83,6 +88,16 @@ impl CacheKeys {
             endpoints: seeds.iter().filter_map(endpoint_key).collect(),
             ca: tls.ca_fingerprint(),
         }
+    }
+
+    /// Lets the ssh flags stand in for the CA of a cluster that has none.
+    pub(super) fn reached_with(mut self, flags: &[String]) -> Self {
+        let logins = flags.iter().filter(|it| it.starts_with("--ssh"));
+        let logins = Vec::from_iter(logins.map(String::as_bytes));
+        if self.ca.is_none() && !logins.is_empty() {
+            self.ca = Some(fingerprint(&logins));
+        }
+        self
     }
 
     fn all(&self) -> BTreeSet<String> {
@@ -162,18 +177,30 @@ impl TopologyCache {
     }
 
     pub fn all(&self) -> Vec<Topology> {
-        let Ok(entries) = fs::read_dir(&self.directory) else {
-            return Vec::new();
-        };
-        entries
-            .filter_map(|entry| read(&entry.ok()?.path()))
+        self.files().map(|(_, topology)| topology).collect()
+    }
+
+    /// Every file that [`find`](Self::find) could return for `keys`.
+    pub(crate) fn files_for(&self, keys: &CacheKeys) -> Vec<String> {
+        let keys = keys.all();
+        let matching = self.files().filter(|(_, it)| !it.keys.is_disjoint(&keys));
+        matching
+            .map(|(path, _)| path.display().to_string())
             .collect()
+    }
+
+    fn files(&self) -> impl Iterator<Item = (PathBuf, Topology)> {
+        let entries = fs::read_dir(&self.directory)
+            .into_iter()
+            .flatten()
+            .flatten();
+        entries.filter_map(|entry| Some((entry.path(), read(&entry.path())?)))
     }
 
     /// Updates the user's cache, unless the observed list may mislead a later command.
     pub fn remember(observation: &Observation, keys: &CacheKeys) {
         // Cache only a member list that a quorum confirmed, and not the incomplete list during a recovery. Keep
-        // the cached list if a smaller cluster, possibly created by mistake, now answers at its addresses.
+        // the cached list if a cluster without its history now answers at its addresses.
         if observation.has_current_list()
             && observation.unfinished_recovery().is_none()
             && observation.access.replaced_cluster_note().is_none()
@@ -203,15 +230,24 @@ impl TopologyCache {
         let is_on_nodes = observation.members.iter().any(|m| m.node.is_some());
         let kubernetes = observation.kubernetes.iter().filter(|_| is_on_nodes);
         let nodes = kubernetes.flat_map(|k| &k.nodes);
-        let headers = observation.members.iter().filter_map(|m| m.status.value());
-        let headers = headers.map(|status| status.header);
-        let cluster_headers = headers.filter(|header| header.cluster_id == cluster_id);
-        let revisions = cluster_headers.map(|header| header.revision);
+        let progress = observation.confirmed_progress();
+        // A quick check does not read the UID. A restore of another cluster's backup changes the cluster's id.
+        let earlier_uid = || {
+            let earlier = read(&self.directory.join(&file));
+            earlier
+                .filter(|it| it.cluster_id == cluster_id)?
+                .cluster_uid
+        };
         let topology = Topology {
             schema: SCHEMA.to_owned(),
             cluster_id,
             saved_at: observation.taken_at,
-            revision: revisions.max().unwrap_or(0),
+            revision: progress.map_or(0, |it| it.revision),
+            term: progress.map(|it| it.raft_term),
+            cluster_uid: observation
+                .cluster_uid()
+                .map(str::to_owned)
+                .or_else(earlier_uid),
             keys: keys.all(),
             members,
             nodes: nodes

@@ -68,16 +68,16 @@ pub(crate) const REVISION_MISMATCH: Rule = Rule {
 const NOT_COMPARED: Rule = Rule {
     id: "hash-not-compared",
     title: "the data of some members was not compared",
-    severity: Severity::Info,
+    severity: Severity::Warning,
     rank: rank::INDEPENDENT,
     condition: "a responding voting member returns no HashKV for the common revision, or has a \
                 different compact revision",
     authority: "etcd (server/etcdserver/corrupt.go)",
     meaning: "HashKV reads the whole database and can time out. Hashes are comparable only at the \
-              same compact revision. A lasting difference in that revision is a warning.",
+              same compact revision. Until they are compared, the members may hold different data.",
     need: Need::Attention,
-    remedy: "Run the check again before you remove a member. After a timeout, raise \
-             `--command-timeout`.",
+    remedy: "Run the check again. After a timeout, raise `--command-timeout`. If etcd denies the \
+             request, log in as a user with the role root.",
     reference: "https://etcd.io/docs/latest/op-guide/data_corruption/",
 };
 pub(crate) const NO_LEADER: Rule = Rule {
@@ -252,9 +252,7 @@ fn not_compared(view: &ClusterView<'_>) -> Option<Finding> {
     }
     if view.compactions_differ() {
         finding.cause += ", because the members were compacted at different revisions, as after restores of different backups";
-        finding = finding
-            .with_severity(Severity::Warning)
-            .with_remedy(DIFFERENT_COMPACTIONS);
+        finding = finding.with_remedy(DIFFERENT_COMPACTIONS);
     }
     Some(finding.with_command(view.commands().health_command()))
 }

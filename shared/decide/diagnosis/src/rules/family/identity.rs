@@ -73,16 +73,17 @@ const WRONG_MEMBER: Rule = Rule {
 
 pub(crate) const CLUSTER_REPLACED: Rule = Rule {
     id: "cluster-started-anew",
-    title: "a smaller cluster has replaced the one seen earlier",
+    title: "the cluster lacks the data that it had earlier",
     severity: Severity::Critical,
     rank: rank::ROOT - 3,
-    condition: "an earlier run saw more members at these addresses, with other ids or with newer data",
+    condition: "an earlier check saw a higher revision or term at these addresses, another namespace \
+                kube-system, or more members with other ids, and no recovery explains that",
     authority: "kubectl-etcd",
-    meaning: "A member that starts with an empty data directory can form a new cluster that looks \
-              healthy. The data is on the members that do not answer.",
+    meaning: "Members that start with empty or restored data directories form a cluster that looks \
+              healthy. The data is on the members that do not answer, or only in a backup.",
     need: Need::DataChoice,
-    remedy: "Stop this cluster without writing to it, and bring back the members that have the data. If \
-             the change was intended, delete this cluster's file in ~/.cache/kubectl-etcd/topology.",
+    remedy: "Stop this cluster without writing to it, and bring back the members that have the data, or \
+             restore a backup. If the change was intended, delete this cluster's file in ~/.cache/kubectl-etcd/topology.",
     reference: "https://etcd.io/docs/latest/op-guide/recovery/",
 };
 pub(crate) const SEVERAL_CLUSTERS: Rule = Rule {
@@ -159,28 +160,40 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(possible_split(view));
 }
 
-/// Reports that the cache of an earlier run records a larger cluster at these addresses.
+/// Reports that the cache of an earlier run records another history at these addresses.
 fn replaced_cluster(view: &ClusterView<'_>) -> Option<Finding> {
-    let note = view.observation.access.replaced_cluster_note()?;
-    let cause = "it has different ids or older data than the cluster seen earlier";
-    let finding = CLUSTER_REPLACED
+    let access = &view.observation.access;
+    let (note, earlier) = (
+        access.replaced_cluster_note()?,
+        access.replaced_cluster.as_ref()?,
+    );
+    let cause = "its members were wiped, or restored from older data";
+    let mut finding = CLUSTER_REPLACED
         .finding(Subject::Cluster, cause)
-        .with_evidence("cache", note);
+        .with_evidence("cache", note)
+        .with_remedy("Do not write to this cluster until you have decided.");
     let processes = view
         .responding_members()
         .flat_map(|it| &it.observed.process);
     let mut commands =
         Vec::from_iter(processes.filter_map(|it| Some(view.commands().stop_command(it)?.into())));
-    if commands.is_empty() {
-        return Some(finding);
-    }
-    commands.push(view.recover_dry_run_command());
-    let stop = "If it was started by mistake, stop it, and compare the members' files. Name every node of the earlier cluster in the access flags.";
-    let keep = "If the change was intended, delete the cache file that the note names.";
-    let finding = finding
-        .with_remedy("Do not write to this cluster until you have decided.")
-        .with_effects(view.effects(Effect::Stop, view.responding_members()));
-    Some(finding.with_choices([Choice::new(stop, commands), Choice::new(keep, [])]))
+    let undo = if earlier.members > view.listed().count() {
+        finding = finding.with_effects(view.effects(Effect::Stop, view.responding_members()));
+        commands.push(view.recover_dry_run_command());
+        let text = "If it was started by mistake, stop it, and compare the members' files. Name every node of the earlier cluster in the access flags.";
+        Choice::new(text, commands)
+    } else {
+        let restore = view.recover_command_with(" --overwrite --snapshot BACKUP");
+        Choice::new(
+            "If its data was lost, restore your newest backup.",
+            [restore],
+        )
+    };
+    let files = earlier.cache_files.iter().map(String::as_str);
+    let forget = base::shell::join(["rm"].into_iter().chain(files));
+    let keep = "If the change was intended, forget the earlier cluster.";
+    let commands = [forget.into(), view.commands().health_command()];
+    Some(finding.with_choices([undo, Choice::new(keep, commands)]))
 }
 
 fn majority_started_over(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {

@@ -4,7 +4,8 @@
 //! matched the log against its catalogue (docs/development/design/log-signatures.md). Each match is a `LogFinding`,
 //! and becomes a `Finding` of the report. Both have the signature's id, except for `EQUIVALENT_RULES`.
 
-use etcd_logs::{Finding as LogFinding, MemberState, Severity as LogSeverity};
+use etcd_files::FileCheck;
+use etcd_logs::{Finding as LogFinding, MemberState, Origin, Severity as LogSeverity};
 use model::{ProbeErrorKind, ProcessState};
 use planner::Need;
 
@@ -56,6 +57,9 @@ const OTHER_CAUSE_RANK: u8 = rank::CAUSE + 2;
 /// This is below `rank::SYMPTOM`, because a problem of a working member explains none of its other findings.
 const MAX_HEALTHY_RANK: u8 = rank::INDEPENDENT + 5;
 
+const SOUND_FILES: &str = "every page of the database is sound now, and so is the log; check the \
+                           node's memory and disk";
+
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for member in &view.members {
         let Some(log) = member.log() else { continue };
@@ -99,6 +103,10 @@ fn unhealthy_findings(
         // and the other lines would make that one hard to find.
         if has_crashed && !log.is_crash_cause(log_finding) {
             finding.evidence.clear();
+        }
+        let blames_files = finding.reports_damaged_files() || finding.id == "unlisted-fatal";
+        if blames_files && member.file_check() == Some(&FileCheck::Sound) {
+            finding = finding.with_evidence(member.place_of_files(), SOUND_FILES);
         }
         findings.push(finding);
     }
@@ -155,8 +163,15 @@ fn rank_as_explanation(
         && !log.is_crash_cause(log_finding);
     // Raft does not depend on clocks, and etcd also logs a delayed probe as clock drift.
     let is_irrelevant = is_slowness_irrelevant || is_tls_irrelevant || id(log_finding) == "clock";
+    // The files decide. The log leads only if it names the same remedy, or a fault that new data does not fix.
+    let is_outranked_by_files = !member.damage().is_empty()
+        && !signature(log_finding).is_some_and(|it| {
+            it.origin == Origin::Node || (it.needs_new_data() && log_finding.command.is_some())
+        });
     if was_stopped || is_irrelevant {
         rank::SYMPTOM
+    } else if is_outranked_by_files {
+        OTHER_CAUSE_RANK
     } else if waits_for_its_disk(member, log, log_finding) {
         SLOW_DISK_RANK
     } else if shows_no_own_fault(log_finding, /* member_is_healthy */ false) {

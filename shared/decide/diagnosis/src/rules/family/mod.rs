@@ -13,6 +13,7 @@ pub mod consistency;
 pub mod disk;
 pub(crate) mod dormant;
 pub mod expiry;
+pub mod files;
 pub mod growth;
 pub mod health_pages;
 pub mod identity;

@@ -14,7 +14,6 @@ use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 pub(crate) const FAMILY: Family = Family {
     name: "StatefulSets",
     rules: &[
-        DAMAGED,
         UNLISTED,
         PENDING,
         UNBOUND,
@@ -31,19 +30,6 @@ const DOCUMENTATION: &str =
 const VOLUMES: &str = "https://kubernetes.io/docs/concepts/storage/persistent-volumes/";
 /// etcd allocates a log segment of this size when it starts.
 const SEGMENT_BYTES: u64 = 64_000_000;
-
-const DAMAGED: Rule = Rule {
-    id: "files-damaged",
-    title: "the member's files are damaged",
-    severity: Severity::Degraded,
-    rank: rank::CAUSE + 12,
-    condition: "the container runs without etcd, and a check of its files finds damage",
-    authority: "etcd (file formats)",
-    meaning: "The start script hides etcd's error, and waits.",
-    need: Need::NewData,
-    remedy: "Replace the member. It gets its data from the other members.",
-    reference: "https://etcd.io/docs/v3.5/op-guide/data_corruption/",
-};
 
 const UNLISTED: Rule = Rule {
     id: "pod-not-a-member",
@@ -172,10 +158,13 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     let mut failing = Vec::new();
     for member in view.members.iter().filter(|it| !it.observed.answered()) {
         findings.extend(missing_pod(view, member));
+        let is_damaged = !member.damage().is_empty();
         let finding = replica_failure(view, member)
-            .or_else(|| damage(view, member))
-            .or_else(|| unlisted(view, member));
-        if finding.is_some() || view.is_crash_looping(member) || view.pod_failure(member).is_some()
+            .or_else(|| unlisted(view, member).filter(|_| !is_damaged));
+        if finding.is_some()
+            || is_damaged
+            || view.is_crash_looping(member)
+            || view.pod_failure(member).is_some()
         {
             failing.push(member.label());
         }
@@ -291,20 +280,6 @@ fn nearly_full(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
             format!("{qualifier}{free} of {total} are free, and the database takes {database}"),
         );
     Some(finding.with_commands(describe(view, "pvc", claim)))
-}
-
-fn damage(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
-    let sentences = &member.replica().filter(|it| !it.damage.is_empty())?.damage;
-    let finding = DAMAGED.finding(
-        member.subject(),
-        "etcd is not running, and the start script shows no error",
-    );
-    Some(view.advise_replacement(
-        sentences.iter().fold(finding, |finding, text| {
-            finding.with_evidence("files", text)
-        }),
-        member,
-    ))
 }
 
 fn unlisted(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {

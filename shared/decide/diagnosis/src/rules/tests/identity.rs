@@ -251,6 +251,10 @@ fn a_smaller_cluster_in_the_place_of_a_larger_one_is_not_healthy() {
     let mut observation = cluster(1);
     let note = format!("{}, of 3 members", AccessReport::REPLACED_CLUSTER_PREFIX);
     observation.access.notes.push(note);
+    observation.access.replaced_cluster = Some(model::ReplacedCluster {
+        members: 3,
+        cache_files: vec!["/home/user/.cache/kubectl-etcd/topology/1.json".to_owned()],
+    });
     let assessment = assess(observation);
     assert_eq!(finding_ids(&assessment)[0], "cluster-started-anew");
     assert_eq!(assessment.verdict, Verdict::Degraded);
