@@ -44,12 +44,17 @@ pub async fn run(args: &SnapshotArgs, printer: Printer) -> Result<u8, ShownError
     let saved = cancel_on_interrupt(backup::save(environment, args.file.as_deref())).await?;
     match args.output {
         Format::Text => printer.data(&format!(
-            "{} {}: {} from {} at revision {}, with a verified checksum and pages",
+            "{} {}: {} from {} at revision {}, with a verified checksum and pages{}",
             Style::Good.paint("saved"),
             saved.path.display(),
             human_bytes(saved.bytes.cast_signed()),
             saved.member,
             saved.revision.unwrap_or_default(),
+            match &saved.unconfirmed {
+                Some(why) =>
+                    format!("; it is unknown whether the cluster has the same data, because {why}"),
+                None => String::new(),
+            }
         )),
         format => show::print_data(printer, format, &saved)?,
     }

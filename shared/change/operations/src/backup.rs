@@ -10,6 +10,7 @@ use diagnosis::distributions::HasProcedures as _;
 use diagnosis::view::{ClusterView, MemberView};
 use engine::journal::Run;
 use engine::{Context, Environment, Failure, Kind};
+use etcd_files::Comparison;
 use model::ClusterId;
 use planner::RefusalId;
 use serde::Serialize;
@@ -27,6 +28,8 @@ pub struct Backup {
     pub sha256: String,
     /// False if the member had no quorum, so that the snapshot may lack the latest writes.
     pub is_current: bool,
+    /// Why it is unknown whether a quorum holds the same data. `None` if one does.
+    pub unconfirmed: Option<String>,
     /// Names the other files that a restore of the whole Kubernetes cluster needs.
     pub also_needed: &'static str,
 }
@@ -51,17 +54,12 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
     // A context needs a run. This one is never written to a journal, so it has the default kind.
     let run = Run::new(Kind::default(), "snapshot");
     let context = environment.context(environment.cluster(), run);
-    let mut observation = context.cluster.observe_without_hashes().await?;
+    let observation = context.cluster.observe_fully().await?;
     if context.cluster.etcdctl().is_some() {
         return Err(ShownError::usage(
             "the etcdctl in a pod cannot send a snapshot to this machine",
         )
         .with_hint("omit `--via api-exec`"));
-    }
-    // Hashes are slow, so ask for them only if a member may have wrong data and must be avoided.
-    if ClusterView::new(&observation).revisions_disagree() {
-        let with_hashes = true;
-        observation = context.cluster.observe_members(with_hashes).await?;
     }
     let view = ClusterView::new(&observation);
     check_login(&view, &context)?;
@@ -71,6 +69,15 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
             context.options.health_command()
         ))
     })?;
+    let unconfirmed = match view.compare_with_quorum(source) {
+        Comparison::Agrees => None,
+        Comparison::Differs(groups) if source.health.is_healthy() => {
+            return Err(differing_data(&view, &groups));
+        }
+        // Without a quorum, one member's data is all that can be saved.
+        Comparison::Differs(groups) => Some(format!("the members differ: {groups}")),
+        Comparison::NotCompared(why) => Some(why),
+    };
     let (run, cluster) = (context.run(), observation.cluster_id.unwrap_or_default());
     let path = match file {
         Some(file) => std::path::absolute(file),
@@ -110,18 +117,28 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         bytes: saved.sum.bytes,
         sha256: saved.sum.trailer.computed_sha256,
         is_current: source.health.is_healthy(),
+        unconfirmed,
         also_needed: observation.procedures().extra_backup_items(),
     })
 }
 
-/// Prefers a healthy voter, and then the one that has applied the most entries.
+/// Prefers a healthy voter whose data a quorum has too, and then the one that has applied the most entries.
 fn best_source<'v, 'a>(view: &'v ClusterView<'a>) -> Option<&'v MemberView<'a>> {
     view.responding_members()
         .filter(|member| member.is_voter() && !view.has_wrong_data(member.id()))
         .max_by_key(|member| {
             let applied = member.observed.status.value().map(|s| s.raft_applied_index);
-            (member.health.is_healthy(), applied)
+            let is_confirmed = view.compare_with_quorum(member) == Comparison::Agrees;
+            (member.health.is_healthy(), is_confirmed, applied)
         })
+}
+
+fn differing_data(view: &ClusterView<'_>, groups: &str) -> ShownError {
+    let message = format!("the members hold different data, and no majority agrees: {groups}");
+    ShownError::refused(message).with_hint(format!(
+        "this check prints the commands that save each member's data:\n  {}",
+        view.commands().health_command()
+    ))
 }
 
 /// Converts a failure to an error with this command's own advice. The usual advice assumes that a
