@@ -58,12 +58,8 @@ pub fn render_plain(assessment: &Assessment, options: ReportOptions) -> String {
     for (number, cause) in (1..).zip(&briefing.causes) {
         write_finding(&mut out, number, count, cause, options);
     }
-    if !briefing.other_findings.is_empty() {
-        let _ = writeln!(
-            out,
-            "Other findings: {}.",
-            briefing.other_findings.join(", ")
-        );
+    if let Some(others) = briefing.describe_other_findings(assessment) {
+        let _ = writeln!(out, "{others}");
     }
     out + &super::plan::steps_and_command(&briefing, options)
 }

@@ -161,13 +161,16 @@ fn log_line(report: &BackupReport) -> Option<String> {
 
 fn backup_lines(report: &BackupReport) -> Vec<String> {
     let Some(backup) = &report.newest else {
-        let nodes = pluralize(report.searched_nodes as u64, "node");
+        let places = match report.searched_nodes as u64 {
+            0 => "this machine, and no node was searched".to_owned(),
+            count => format!("this machine or {}", pluralize(count, "node")),
+        };
         return vec![match &report.path {
             Some(path) => format!(
-                "No backup was found in {path:?} on this machine or {nodes}. Check the path, and the job that takes the backups."
+                "No backup was found in {path:?} on {places}. Check the path, and the job that takes the backups."
             ),
             None => format!(
-                "No backup was found in the usual places on this machine or {nodes}. To name yours, add `--backups PATH`. To take one every hour, copy the line under \"Take backups\" in docs/guides/restore.md."
+                "No backup was found in the usual places on {places}. To name yours, add `--backups PATH`. To take one, run `kubectl etcd-replace snapshot`."
             ),
         }];
     };

@@ -96,10 +96,8 @@ fn render(
     }
 
     let mut footer = Vec::from_iter(skipped_check_sentences(assessment).filter(|_| headers));
-    let others = match briefing.other_findings.is_empty() {
-        true => String::new(),
-        false => format!("Other findings: {}. ", briefing.other_findings.join(", ")),
-    };
+    let others = briefing.describe_other_findings(assessment);
+    let others = others.map_or_else(String::new, |it| it + " ");
     if let Some(top) = briefing
         .causes
         .first()

@@ -54,6 +54,21 @@ pub struct Cause {
     pub finding: Finding,
 }
 
+impl Briefing {
+    /// Names the other findings. Beside a cause, their ids keep the report short. Otherwise they are all that it has to say.
+    pub fn describe_other_findings(&self, assessment: &Assessment) -> Option<String> {
+        let mut names = Vec::new();
+        for id in &self.other_findings {
+            names.push(match assessment.findings.iter().find(|it| it.id == *id) {
+                Some(finding) if self.causes.is_empty() => format!("{} [{id}]", finding.title),
+                _ => id.to_string(),
+            });
+        }
+        let separator = if self.causes.is_empty() { "; " } else { ", " };
+        (!names.is_empty()).then(|| format!("Other findings: {}.", names.join(separator)))
+    }
+}
+
 impl Cause {
     /// The title, after the names of the members unless it has them.
     pub fn sentence(&self) -> String {
