@@ -207,6 +207,7 @@ pub fn member(index: usize, list: &[ListedMember]) -> MemberObservation {
         clock_offset_seconds: Some(0.3),
         is_heard_by_peers: None,
         learner_data: None,
+        cluster_uid: None,
         measurement: None,
         node: None,
     }
@@ -228,6 +229,7 @@ pub fn cluster(size: usize) -> Observation {
             without_process: Vec::new(),
             failed_logins: Vec::new(),
             reached_nodes: Vec::new(),
+            replaced_cluster: None,
         },
         cluster_id: Some(CLUSTER),
         list_source: ListSource::Linearizable {

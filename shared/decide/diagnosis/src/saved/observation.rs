@@ -70,6 +70,7 @@ impl Roster {
                 without_process: Vec::new(),
                 failed_logins: Vec::new(),
                 reached_nodes: Vec::new(),
+                replaced_cluster: None,
             },
             cluster_id: Some(ClusterId::default()),
             list_source: ListSource::Serializable {

@@ -12,7 +12,7 @@ use model::{
 use net::{TlsMaterial, client_config};
 use tokio::sync::mpsc;
 
-use super::topology_cache::CacheKeys;
+use super::topology_cache::{CacheKeys, Topology};
 use crate::access::api::etcdctl::PodEtcdctl;
 use crate::access::{Login, NamedTargets, Settings, SilentHosts, SourceResult};
 
@@ -50,8 +50,8 @@ pub struct Access {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ExpectedCluster {
     pub members: Vec<ListedMember>,
-    /// The latest cached revision, or 0 if it is unknown.
-    pub revision: i64,
+    /// What the last check saw.
+    pub earlier: Option<Topology>,
     /// The endpoints and nodes that the user named.
     pub named: NamedTargets,
 }

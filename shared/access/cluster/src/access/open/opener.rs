@@ -59,7 +59,7 @@ impl Opener {
     pub(super) fn cache_keys(&self, seeds: &[Endpoint], tls: &TlsMaterial) -> CacheKeys {
         let context = self.context.as_ref();
         let context = context.filter(|_| self.settings.is_selected_by_context(self.via));
-        CacheKeys::new(context, seeds, tls)
+        CacheKeys::new(context, seeds, tls).reached_with(&self.settings.flags)
     }
 
     /// Starts searching the user's Docker engines for etcd containers, or returns `None` without engines.
@@ -129,7 +129,7 @@ impl Opener {
             _ => (seeds, None),
         };
         let expected = ExpectedCluster {
-            revision: cached.as_ref().map_or(0, |topology| topology.revision),
+            earlier: cached.clone(),
             members: cached.map(|topology| topology.members).unwrap_or_default(),
             named: self.named,
         };
