@@ -191,10 +191,9 @@ impl EtcdClient {
             }
         };
         let response = self.call("the member list", list).await?;
-        Ok((
-            convert_header(response.header),
-            convert_members(response.members),
-        ))
+        let mut members = convert_members(response.members);
+        self.connection.plain_http.sort_client_urls(&mut members);
+        Ok((convert_header(response.header), members))
     }
 
     /// Adds a member, and returns it with the new member list.

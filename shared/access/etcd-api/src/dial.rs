@@ -18,7 +18,7 @@ use tokio_rustls::TlsConnector;
 use tonic::transport::Channel;
 
 use super::error_recorder::{ErrorRecorder, FirstError};
-use super::{Endpoint, EtcdError};
+use super::{Endpoint, EtcdError, PlainHttp};
 use crate::silent_ports::SilentPorts;
 
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -55,6 +55,7 @@ impl StreamFactory for Tcp {
 #[derive(Clone)]
 pub struct Dialer {
     tls: Arc<ClientConfig>,
+    plain_http: Arc<PlainHttp>,
     factory: Arc<dyn StreamFactory>,
     dial_timeout: Duration,
     /// The time of the first connection to any member. Members are dialled together, so it is the shortest.
@@ -69,6 +70,7 @@ impl Dialer {
     pub fn new(tls: Arc<ClientConfig>, dial_timeout: Duration) -> Self {
         Self {
             tls,
+            plain_http: Arc::default(),
             factory: Arc::new(Tcp),
             link_time: Arc::default(),
             silent_ports: None,
@@ -83,6 +85,13 @@ impl Dialer {
     #[must_use]
     pub fn with_tunnel(mut self, factory: Arc<dyn StreamFactory>) -> Self {
         self.factory = factory;
+        self
+    }
+
+    /// Restricts gRPC. The health and metrics pages take no login and show no value, so they stay readable.
+    #[must_use]
+    pub fn with_plain_http(mut self, plain_http: PlainHttp) -> Self {
+        self.plain_http = Arc::new(plain_http);
         self
     }
 
@@ -250,6 +259,9 @@ impl Dialer {
 
     pub async fn connect(&self, endpoint: &Endpoint) -> Result<Connection, EtcdError> {
         let name = endpoint.to_string();
+        if !self.plain_http.allows(endpoint) {
+            return Err(EtcdError::TlsRequired { endpoint: name });
+        }
         let first_error = FirstError::default();
         let stream = self.open_stream(endpoint, /* h2 */ true).await?;
         let stream = ErrorRecorder::new(stream, name.clone(), Arc::clone(&first_error));
@@ -290,6 +302,7 @@ impl Dialer {
             endpoint: endpoint.clone(),
             channel,
             first_error,
+            plain_http: Arc::clone(&self.plain_http),
         })
     }
 }
@@ -300,6 +313,7 @@ pub struct Connection {
     pub(super) endpoint: Endpoint,
     pub(super) channel: Channel,
     pub(super) first_error: FirstError,
+    pub(super) plain_http: Arc<PlainHttp>,
 }
 
 impl Connection {

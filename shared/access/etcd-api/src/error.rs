@@ -52,6 +52,9 @@ pub enum EtcdError {
         endpoint: String,
         server_is_plain: bool,
     },
+    /// No connection was made. See [`crate::PlainHttp`].
+    #[error("{endpoint} was not used, because it is plain HTTP and TLS was chosen")]
+    TlsRequired { endpoint: String },
     #[error("{endpoint} is not an etcd v3 server: {why}")]
     NotEtcd { endpoint: String, why: String },
     /// etcd answered with a gRPC error.
@@ -89,6 +92,7 @@ impl EtcdError {
             Self::ClientCertificate { .. } => ProbeErrorKind::ClientCertificate,
             Self::Tls { .. } => ProbeErrorKind::Tls,
             Self::Scheme { .. } => ProbeErrorKind::PlainHttp,
+            Self::TlsRequired { .. } => ProbeErrorKind::TlsRequired,
             Self::NotEtcd { .. } => ProbeErrorKind::NotEtcd,
         }
     }
@@ -337,6 +341,7 @@ impl Explain for EtcdError {
                 } => "specify the TLS port, or use http:// in the endpoint to connect without TLS",
                 _ => "use https:// in the endpoint",
             },
+            ProbeErrorKind::TlsRequired => "name the member's https:// URL in `--endpoints`",
             ProbeErrorKind::Auth => {
                 "specify an etcd user that has the root role with `--user NAME[:PASSWORD]`"
             }

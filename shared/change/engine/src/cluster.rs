@@ -13,7 +13,7 @@ use cluster::access::api::etcdctl::PodEtcdctl;
 use cluster::access::{Access, CacheKeys, ExpectedCluster, Settings, SilentHosts, TopologyCache};
 use cluster::observe::{ObserveOptions, observe};
 use diagnosis::view::ClusterView;
-use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError, StreamFactory};
+use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError, PlainHttp, StreamFactory};
 use member_manager::view::LockHolder;
 use member_manager::{NodeRequest, OpenOutcome};
 use model::{AccessReport, ClusterId, Observation, ProcessObservation, Via};
@@ -48,6 +48,7 @@ struct Discovery {
     report: AccessReport,
     site: Option<String>,
     tls: TlsMaterial,
+    plain_http: PlainHttp,
     /// The tunnel, such as a port-forward, that replaces direct connections.
     streams: Option<Arc<dyn StreamFactory>>,
     etcdctl: Option<PodEtcdctl>,
@@ -239,6 +240,7 @@ impl Cluster {
             site: None,
             report: access.report.clone(),
             tls: access.tls.clone(),
+            plain_http: access.plain_http.clone(),
             streams: access.streams.clone(),
             etcdctl: access.etcdctl.clone(),
             login: access.login.clone(),
@@ -399,6 +401,7 @@ async fn observe_known_members(
         report: discovery.report,
         seeds: discovery.seeds,
         tls: discovery.tls,
+        plain_http: discovery.plain_http,
         streams: discovery.streams,
         etcdctl: discovery.etcdctl.as_ref().map(PodEtcdctl::without_cache),
         manifest_folders: Vec::new(),

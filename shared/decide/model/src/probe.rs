@@ -73,6 +73,11 @@ pub struct ProbeError {
     pub message: String,
 }
 
+impl ProbeError {
+    /// The reason with which the requests to a member are skipped after [`ProbeErrorKind::TlsRequired`].
+    pub const WITHOUT_TLS: &str = "its client URL is plain HTTP, and TLS was chosen";
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProbeErrorKind {
@@ -99,6 +104,8 @@ pub enum ProbeErrorKind {
     Tls,
     /// One side uses TLS, and the other uses plain HTTP.
     PlainHttp,
+    /// The endpoint is plain HTTP although TLS was chosen, so no connection was made.
+    TlsRequired,
     /// Something answers that is not etcd (or is etcd without the v3 API).
     NotEtcd,
     /// etcd wants a user and password, or refuses the ones given.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_api::{Endpoint, is_loopback_or_wildcard};
 use model::{
-    KubernetesObservation, ListedMember, MemberObservation, NodeObservation, Probe,
+    KubernetesObservation, ListedMember, MemberObservation, NodeObservation, Probe, ProbeError, ProbeErrorKind,
     ProcessObservation, TlsObservation,
 };
 
@@ -186,6 +186,17 @@ fn member_observation(
             ..MemberObservation::default()
         };
     };
+    // Nothing was asked, so nothing may count against the member.
+    if answer.status.error().map(|it| it.kind) == Some(ProbeErrorKind::TlsRequired) {
+        return MemberObservation {
+            listed,
+            endpoint: Some(answer.endpoint.to_string()),
+            status: Probe::Skipped {
+                reason: ProbeError::WITHOUT_TLS.to_owned(),
+            },
+            ..MemberObservation::default()
+        };
+    }
     let linearizable_read = if is_learner && answer.linearizable_read.error().is_some() {
         Probe::Skipped {
             reason: "a learner does not serve linearizable reads".to_owned(),
@@ -282,6 +293,10 @@ pub(crate) fn endpoints_by_member(list: &[ListedMember]) -> Vec<Vec<Endpoint>> {
         *advertiser_counts.entry(endpoint.authority()).or_default() += 1;
     }
     for (member, endpoints) in list.iter().zip(&mut by_member) {
+        // If TLS was chosen, its URLs come first. A probe of a plain one must not take their place.
+        if endpoints.first().is_some_and(|it| it.tls) {
+            endpoints.retain(|it| it.tls);
+        }
         let is_unshared =
             |endpoint: &Endpoint| advertiser_counts.get(&endpoint.authority()) == Some(&1);
         if endpoints.iter().any(is_unshared) {

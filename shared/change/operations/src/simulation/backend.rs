@@ -204,6 +204,7 @@ impl Backend for Simulator {
                 insecure: true,
                 ..Default::default()
             },
+            plain_http: Default::default(),
             streams: Some(Arc::new(self.clone())),
             etcdctl: None,
             manifest_folders: Vec::new(),

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use base::error::ShownError;
-use etcd_api::{Dialer, Endpoint, StreamFactory};
+use etcd_api::{Dialer, Endpoint, PlainHttp, StreamFactory};
 use model::{
     AccessReport, KubernetesObservation, ListedMember, ManifestFolder, ProcessObservation,
 };
@@ -26,6 +26,7 @@ pub struct Access {
     pub seeds: Vec<Endpoint>,
     /// Certificates for etcd; keys stay in memory.
     pub tls: TlsMaterial,
+    pub plain_http: PlainHttp,
     /// The tunnel to use instead of direct TCP connections, such as a port-forward.
     pub streams: Option<Arc<dyn StreamFactory>>,
     /// Set if the members are queried with the etcdctl in their pods.
@@ -60,7 +61,7 @@ impl Access {
     /// Creates a dialer for the members. Fails if the certificates are unusable.
     pub fn dialer(&self) -> Result<Dialer, ShownError> {
         let tls = Arc::new(client_config(&self.tls)?);
-        let dialer = Dialer::new(tls, self.settings.dial_timeout);
+        let dialer = Dialer::new(tls, self.settings.dial_timeout).with_plain_http(self.plain_http.clone());
         Ok(match &self.streams {
             Some(streams) => dialer.with_tunnel(Arc::clone(streams)),
             None => dialer,

@@ -122,12 +122,16 @@ impl Opener {
     ) -> Access {
         self.notes.extend(drop_unusable(&mut tls, &self.given_tls));
         let cache_keys = self.cache_keys(&seeds, &tls);
-        let cached = cached.or_else(|| self.cached_topology(&cache_keys));
+        let mut cached = cached.or_else(|| self.cached_topology(&cache_keys));
         // If no endpoint was found, use the cached ones, and report when they were saved.
         let (seeds, from_cache) = match &cached {
             Some(topology) if seeds.is_empty() => (topology.endpoints(), Some(topology.saved_at)),
             _ => (seeds, None),
         };
+        let plain_http = endpoints::plain_http(&self.settings, self.via, &seeds);
+        if let Some(topology) = &mut cached {
+            plain_http.sort_client_urls(&mut topology.members);
+        }
         let expected = ExpectedCluster {
             earlier: cached.clone(),
             members: cached.map(|topology| topology.members).unwrap_or_default(),
@@ -143,6 +147,7 @@ impl Opener {
             cache_keys,
             seeds,
             tls,
+            plain_http,
             streams: Some(streams(&self.settings, self.via)),
             etcdctl: None,
             manifest_folders: Vec::new(),

@@ -15,13 +15,14 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use machine::Machine;
 use machine::ssh::{Destination, announce_wait, log_in};
-use model::ListedMember;
+use model::{ListedMember, Via};
 use net::{TlsMaterial, client_config};
 use tokio::time::timeout;
 
 use super::port_probe::PortProbe;
 use crate::access::args::SshArg;
 use crate::access::nodes::{DiscoveredNode, DiscoveredNodes, advertised_names, client_certificate};
+use crate::access::settings::endpoints::plain_http;
 use crate::access::settings::{Settings, override_tls};
 use crate::access::source::docker::DiscoveryOptions;
 use crate::access::source::machine::{InstallationSearch, Survey, find_installation, survey};
@@ -372,7 +373,9 @@ impl SshDiscovery<'_> {
         };
         let tunnels = DiscoveredNodes::default();
         tunnels.set(nodes_of(visits));
+        let configured = Vec::from_iter(configured_endpoints(visits));
         let dialer = Dialer::new(Arc::new(config), self.settings.dial_timeout)
+            .with_plain_http(plain_http(self.settings, Via::Ssh, &configured))
             .with_tunnel(self.settings.nodes.containers.before(Arc::new(tunnels)));
         let mut answers: FuturesUnordered<_> = endpoints
             .iter()
