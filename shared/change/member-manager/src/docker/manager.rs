@@ -368,7 +368,11 @@ impl MemberManager for DockerNode {
             host: self.engine.host(),
             settings_file: cache.settings_path.as_deref(),
             restart_policy: cache.restart_policy.as_deref(),
-            missing_flags: &cache.missing_flags,
+            flags: &cache.flags,
+            has_data_mount: cache
+                .data
+                .as_ref()
+                .is_some_and(|it| !it.view.in_container_layer),
         };
         manual.commands(step)
     }

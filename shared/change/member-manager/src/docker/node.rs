@@ -5,6 +5,7 @@
 //! helper in a temporary container with the member's mounts.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 
 use cluster::access::process_from_inspect;
 use docker_client::Engine;
@@ -45,8 +46,8 @@ pub(super) struct Cache {
     pub(super) settings_path: Option<String>,
     /// The restart policy, in the syntax of `docker update`.
     pub(super) restart_policy: Option<String>,
-    /// The flags needed to join a cluster that the container does not set yet.
-    pub(super) missing_flags: Vec<&'static str>,
+    /// etcd's current settings.
+    pub(super) flags: BTreeMap<String, String>,
     helper_binary: Option<Result<Vec<u8>, String>>,
 }
 
@@ -109,9 +110,7 @@ impl DockerNode {
         let readable_file = file.as_ref().and_then(|file| file.as_ref().ok());
         self.cache.borrow_mut().settings_path =
             readable_file.and_then(|file| file.node_path.clone());
-        let mut missing_flags = vec!["initial-cluster-state", "initial-cluster"];
-        missing_flags.retain(|flag| !config.flags.contains_key(*flag));
-        self.cache.borrow_mut().missing_flags = missing_flags;
+        self.cache.borrow_mut().flags.clone_from(&config.flags);
         let working_dir = inspect["Config"]["WorkingDir"].as_str().unwrap_or_default();
         let mut paths = DataPaths::from_config(&config, working_dir);
         let all_mounts = mounts::from_inspect(&inspect);

@@ -3,11 +3,14 @@
 //! Builds shell commands for a Docker member: the rescue script that re-creates its container, and
 //! the manual equivalent of each step of a replacement.
 
+use std::collections::BTreeMap;
+
 use base::shell::quote;
 use containers::inspect::CreateRequest;
 use serde_json::{Value, json};
 
 use super::names;
+use crate::command_line::has_join_settings;
 use crate::data::names::set_aside_path;
 use crate::data::set_aside_commands;
 use crate::{JoinSettings, NodeStep};
@@ -60,8 +63,10 @@ pub struct ManualCommands<'a> {
     pub settings_file: Option<&'a str>,
     /// The restart policy, in the syntax of `docker update`.
     pub restart_policy: Option<&'a str>,
-    /// The settings for joining that the container does not have yet.
-    pub missing_flags: &'a [&'static str],
+    /// etcd's current settings.
+    pub flags: &'a BTreeMap<String, String>,
+    /// Whether the data is known to be outside the container's own layer.
+    pub has_data_mount: bool,
 }
 
 impl ManualCommands<'_> {
@@ -84,7 +89,9 @@ impl ManualCommands<'_> {
             }
             NodeStep::Recreate { new, stamp } => {
                 let mut commands = Vec::new();
-                if let Some(file) = self.settings_file {
+                if self.has_data_mount && has_join_settings(self.flags, new) {
+                    commands.push(format!("{docker} start {name}"));
+                } else if let Some(file) = self.settings_file {
                     commands.extend(self.edit_file(file, new, stamp));
                     commands.push(format!("{docker} start {name}"));
                 } else {
@@ -131,7 +138,7 @@ impl ManualCommands<'_> {
             ("initial-cluster-state", "existing"),
             ("initial-cluster", &join.initial_cluster),
         ] {
-            let option = if self.missing_flags.contains(&flag) {
+            let option = if !self.flags.contains_key(flag) {
                 // A flag that does not exist cannot be edited, so it is set in the environment.
                 let variable = flag.to_uppercase().replace('-', "_");
                 format!(" --set-env ETCD_{variable}={}", quote(value))
@@ -174,12 +181,14 @@ mod tests {
             initial_cluster: "a=https://1:2380".to_owned(),
             removed: Vec::new(),
         };
+        let flags = BTreeMap::from([("initial-cluster".to_owned(), new.initial_cluster.clone())]);
         let manual = |host| ManualCommands {
             container: "etcd",
             host,
             settings_file: None,
             restart_policy: Some("on-failure:5"),
-            missing_flags: &["initial-cluster-state"],
+            flags: &flags,
+            has_data_mount: true,
         };
         let stamp = "20261122T101530Z";
         let recreate = NodeStep::Recreate { new: &new, stamp };
@@ -191,6 +200,15 @@ mod tests {
             last,
             "docker -H ssh://root@n2 update --restart=on-failure:5 etcd"
         );
+
+        let mut joining = flags.clone();
+        joining.insert("initial-cluster-state".to_owned(), "existing".to_owned());
+        let unchanged = ManualCommands {
+            flags: &joining,
+            ..manual("ssh://root@n2")
+        };
+        let start = unchanged.commands(NodeStep::Recreate { new: &new, stamp });
+        assert_eq!(start, ["docker -H ssh://root@n2 start etcd", last]);
 
         let mut view = NodeView::default();
         view.data.paths_on_node = vec!["/var/lib/etcd/member".to_owned()];

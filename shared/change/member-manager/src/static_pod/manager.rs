@@ -285,10 +285,17 @@ impl MemberManager for StaticPodNode {
     }
 
     fn manual_commands(&self, step: NodeStep<'_>) -> Vec<String> {
-        let file = self.cache.borrow().manifest_file.clone();
-        let mut commands = script::manual_commands(&self.node, file.as_deref(), step);
+        let cache = self.cache.borrow();
+        let manifest = cache.initial_manifest.as_deref().and_then(Manifest::parse);
+        if let NodeStep::Recreate { new, .. } = step
+            && manifest.is_some_and(|it| has_join_settings(&it.config().flags, new))
+        {
+            return script::start_commands(&self.node, cache.manifest_file.as_deref());
+        }
+        let mut commands =
+            script::manual_commands(&self.node, cache.manifest_file.as_deref(), step);
         // A kubelet whose API server needs this member would hang before it acts on the moved manifest.
-        if matches!(step, NodeStep::Stop) && self.cache.borrow().restarts_kubelet == Some(true) {
+        if matches!(step, NodeStep::Stop) && cache.restarts_kubelet == Some(true) {
             commands
                 .push("crictl ps -q --name '^kube-apiserver$' | xargs -r crictl stop".to_owned());
             commands.push("systemctl try-restart kubelet".to_owned());

@@ -44,6 +44,18 @@ pub fn rescue_script(file: &str, manifest: &str, required_dir: Option<&str>) -> 
     )
 }
 
+/// Returns the manual commands that start the member with its manifest unchanged.
+pub fn start_commands(node: &str, file: Option<&str>) -> Vec<String> {
+    let manifest = quote(&names::active_manifest_path(
+        file.unwrap_or(names::MANIFEST_FILE),
+    ));
+    let stopped = names::stopped_manifest_path();
+    vec![
+        format!("# on node {node}"),
+        format!("mv -nT {stopped} {manifest}"),
+    ]
+}
+
 /// Returns the manual commands that are equivalent to a step. `file` is the name of the manifest in the
 /// kubelet's directory, or `None` if it was already moved from there.
 pub fn manual_commands(node: &str, file: Option<&str>, step: NodeStep<'_>) -> Vec<String> {

@@ -288,6 +288,22 @@ async fn a_replacement_killed_between_any_two_changes_can_be_resumed() {
     assert!(kills >= 6, "{kills}");
 }
 
+#[test]
+fn the_manual_commands_edit_only_a_manifest_that_needs_it() {
+    let (node, new) = (node(&Disk::new(), usize::MAX), &join_settings());
+    let old = super::manifest::Manifest::parse(OLD_MANIFEST).unwrap();
+    let joining = super::manifest_edit::edit_manifest(&old, new).unwrap();
+    for (manifest, is_edited) in [(OLD_MANIFEST, true), (&joining, false)] {
+        node.cache.borrow_mut().initial_manifest = Some(manifest.to_owned());
+        let commands = node.manual_commands(crate::NodeStep::Recreate { new, stamp: STAMP });
+        assert_eq!(
+            commands.concat().contains("sed "),
+            is_edited,
+            "{commands:?}"
+        );
+    }
+}
+
 #[tokio::test]
 async fn a_lock_that_a_killed_run_left_is_taken_over_at_once() {
     let disk = Disk::new();
