@@ -14,14 +14,19 @@ use crate::access::{Topology, TopologyCache};
 /// Returns the completion candidates of the access flag `id`. `words` is the command line so far.
 pub fn access_flags(id: &str, words: &[OsString]) -> Option<ArgValueCandidates> {
     let kubeconfig = cli::completion::flag_value(words, "--kubeconfig").map(PathBuf::from);
+    let selection = KubeOptions {
+        kubeconfig: kubeconfig.clone(),
+        context: cli::completion::flag_value(words, "--context"),
+        ..KubeOptions::default()
+    };
     Some(match id {
         "context" => ArgValueCandidates::new(move || contexts(kubeconfig.clone())),
         "namespace" | "statefulset" => {
             let (words, id) = (words.to_vec(), id.to_owned());
             ArgValueCandidates::new(move || hosted_clusters(&words, &id))
         }
-        "endpoints" => ArgValueCandidates::new(endpoints),
-        "docker_host" => ArgValueCandidates::new(docker_hosts),
+        "endpoints" => ArgValueCandidates::new(move || endpoints(&selection)),
+        "docker_host" => ArgValueCandidates::new(move || docker_hosts(&selection)),
         "docker_context" => ArgValueCandidates::new(docker_contexts),
         _ => return None,
     })
@@ -65,10 +70,13 @@ pub fn ids() -> Vec<CompletionCandidate> {
     ids.into_iter().map(CompletionCandidate::new).collect()
 }
 
-/// Lists the client URLs of all cached clusters, without using the network.
-pub fn endpoints() -> Vec<CompletionCandidate> {
+/// Lists the client URLs of the cached members, without using the network.
+fn endpoints(selection: &KubeOptions) -> Vec<CompletionCandidate> {
     let mut urls = BTreeMap::new();
-    for member in cached_topologies().into_iter().flat_map(|t| t.members) {
+    for member in cached_topologies(selection)
+        .into_iter()
+        .flat_map(|t| t.members)
+    {
         for url in member.client_urls {
             urls.insert(url, member.name.clone());
         }
@@ -77,8 +85,10 @@ pub fn endpoints() -> Vec<CompletionCandidate> {
 }
 
 /// Lists `NODE=` for each cached node, with its address.
-pub fn docker_hosts() -> Vec<CompletionCandidate> {
-    let nodes = cached_topologies().into_iter().flat_map(|t| t.nodes);
+fn docker_hosts(selection: &KubeOptions) -> Vec<CompletionCandidate> {
+    let nodes = cached_topologies(selection)
+        .into_iter()
+        .flat_map(|t| t.nodes);
     let prefixes = nodes.map(|(name, address)| (format!("{name}="), address));
     with_descriptions(prefixes.collect())
 }
@@ -91,19 +101,12 @@ pub(crate) fn docker_contexts() -> Vec<CompletionCandidate> {
 /// Lists the cached member and node names. It adds the context's current nodes if the API server
 /// responds quickly and needs no interactive login.
 pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<CompletionCandidate> {
-    let mut topologies = cached_topologies();
     let selection = KubeOptions {
         kubeconfig,
         context,
         ..KubeOptions::default()
     };
-    let current = kubernetes::current_context(&selection).ok().flatten();
-    // If this context is cached, the clusters of other contexts are irrelevant.
-    if let Some(current) = &current
-        && topologies.iter().any(|t| t.matches_context(current))
-    {
-        topologies.retain(|t| t.matches_context(current));
-    }
+    let topologies = cached_topologies(&selection);
     let mut names = BTreeMap::new();
     for topology in &topologies {
         for member in &topology.members {
@@ -127,8 +130,19 @@ pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<Comp
     with_descriptions(names)
 }
 
-fn cached_topologies() -> Vec<Topology> {
-    TopologyCache::in_home().map_or_else(Vec::new, |cache| cache.all())
+/// The cached clusters that a command with these flags can mean.
+fn cached_topologies(selection: &KubeOptions) -> Vec<Topology> {
+    let mut topologies = TopologyCache::in_home().map_or_else(Vec::new, |cache| cache.all());
+    let current = kubernetes::current_context(selection).ok().flatten();
+    let is_current = |it: &Topology| current.as_ref().is_some_and(|own| it.matches_context(own));
+    let is_named = selection.context.is_some() || selection.kubeconfig.is_some();
+    if is_named || topologies.iter().any(is_current) {
+        topologies.retain(is_current);
+    } else if current.is_some() {
+        // `--ssh` or `--endpoints` may follow, but no other context is selected without a flag.
+        topologies.retain(|it| !it.keys.iter().any(|key| key.starts_with("context ")));
+    }
+    topologies
 }
 
 fn with_descriptions(values: BTreeMap<String, String>) -> Vec<CompletionCandidate> {
