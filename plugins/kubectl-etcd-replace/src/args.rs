@@ -156,18 +156,22 @@ impl RunArgs {
 
 /// Builds an operation's environment. The timeouts come from `options`, where `resume` has restored them.
 pub fn environment(
-    options: Options,
+    mut options: Options,
     mut access: AccessArgs,
     printer: Printer,
 ) -> Result<Environment, ShownError> {
     access.etcd.dial_timeout = options.choices.dial_timeout;
     access.etcd.command_timeout = options.choices.command_timeout;
     access.kube.request_timeout = options.choices.request_timeout;
+    let settings = access::settings_for_change(&access)?;
+    if settings.flags != access.to_flags() {
+        options.access_flags.clone_from(&settings.flags);
+    }
     Ok(Environment {
         options,
         settings: access::Settings {
             silent_ports: Some(Default::default()),
-            ..access::settings_for_change(&access)?
+            ..settings
         },
         printer,
         backend: Rc::new(NetworkBackend),

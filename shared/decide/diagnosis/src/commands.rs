@@ -89,8 +89,27 @@ impl Commands<'_> {
         flags
     }
 
+    /// Builds a kubectl command for the context that was read, if there is one.
     pub fn kubectl(&self, words: &str) -> String {
-        kubectl_with(&self.0.access.flags, words)
+        let mut flags = self.0.access.flags.clone();
+        let context = self
+            .0
+            .kubernetes
+            .as_ref()
+            .and_then(|it| it.context.as_ref());
+        if let Some(context) = context.filter(|_| !self.has_flag("--context")) {
+            flags.push(format!("--context {}", quote(context)));
+        }
+        kubectl_with(&flags, words)
+    }
+
+    /// Like [`kubectl`](Self::kubectl), for a change. If Kubernetes was not asked, the current context may be
+    /// another cluster's, so the operator has to fill one in.
+    pub fn kubectl_change(&self, words: &str) -> String {
+        match self.0.kubernetes.is_some() || self.has_flag("--context") {
+            true => self.kubectl(words),
+            false => self.kubectl(&format!("--context THIS-CLUSTER {words}")),
+        }
     }
 
     /// Returns the flags that reach the nodes over ssh. They are valid as printed, and ssh chooses the user.

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use etcd_api::{Endpoint, is_loopback_or_wildcard};
 use model::{
-    KubernetesObservation, ListedMember, MemberObservation, NodeObservation, Probe, ProbeError, ProbeErrorKind,
-    ProcessObservation, TlsObservation,
+    KubernetesObservation, ListedMember, MemberObservation, NodeObservation, Probe, ProbeError,
+    ProbeErrorKind, ProcessObservation, TlsObservation,
 };
 
 use super::EndpointProbes;

@@ -136,7 +136,7 @@ impl<'a> RemovalContext<'a> {
         let mut steps = Vec::from_iter(steps);
         if let Some(node) = self.old_node {
             let delete = format!("delete node --ignore-not-found {}", quote(node));
-            let command = self.view.commands().kubectl(&delete);
+            let command = self.view.commands().kubectl_change(&delete);
             steps.insert(0, step("Delete the old Node:", [command]));
         }
         steps

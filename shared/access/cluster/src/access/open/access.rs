@@ -61,7 +61,8 @@ impl Access {
     /// Creates a dialer for the members. Fails if the certificates are unusable.
     pub fn dialer(&self) -> Result<Dialer, ShownError> {
         let tls = Arc::new(client_config(&self.tls)?);
-        let dialer = Dialer::new(tls, self.settings.dial_timeout).with_plain_http(self.plain_http.clone());
+        let dialer =
+            Dialer::new(tls, self.settings.dial_timeout).with_plain_http(self.plain_http.clone());
         Ok(match &self.streams {
             Some(streams) => dialer.with_tunnel(Arc::clone(streams)),
             None => dialer,

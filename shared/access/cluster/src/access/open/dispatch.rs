@@ -15,6 +15,7 @@ use super::choose::{MethodInputs, choose};
 use super::kube_task::KubeTask;
 use super::machines::LocalEtcd;
 use super::opener::Opener;
+use crate::access::settings::context_owner;
 use crate::access::settings::named::unused_targets_note;
 use crate::access::source::machine::InstallationSearch;
 use crate::access::{NamedTargets, Origin, Settings, SilentHosts, kube_options};
@@ -98,17 +99,21 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         settings,
         given_tls: tls,
         via,
-        context,
+        context: context.clone(),
         kube_task,
         silent_hosts: SilentHosts::default(),
     };
-    match via {
+    let access = match via {
         Via::Endpoints => opener.open_endpoints().await,
         Via::Docker => opener.open_docker().await,
         Via::Local => opener.open_local(local).await,
         Via::Ssh => opener.open_ssh().await,
         _ => opener.open_api(local).await,
+    }?;
+    if let Some(context) = &context {
+        Box::pin(context_owner::check(&access, context)).await?;
     }
+    Ok(access)
 }
 
 /// Returns `choice`, but fails with `kubeconfig_error` if no method applies or the method needs a kubeconfig.

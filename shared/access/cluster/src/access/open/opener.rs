@@ -122,12 +122,18 @@ impl Opener {
     ) -> Access {
         self.notes.extend(drop_unusable(&mut tls, &self.given_tls));
         let cache_keys = self.cache_keys(&seeds, &tls);
+        let is_found_by_cache =
+            self.named == NamedTargets::default() && (cached.is_some() || seeds.is_empty());
         let mut cached = cached.or_else(|| self.cached_topology(&cache_keys));
         // If no endpoint was found, use the cached ones, and report when they were saved.
-        let (seeds, from_cache) = match &cached {
-            Some(topology) if seeds.is_empty() => (topology.endpoints(), Some(topology.saved_at)),
-            _ => (seeds, None),
+        let seeds = match &cached {
+            Some(topology) if seeds.is_empty() => topology.endpoints(),
+            _ => seeds,
         };
+        let from_cache = cached
+            .as_ref()
+            .filter(|_| is_found_by_cache)
+            .map(|it| it.saved_at);
         let plain_http = endpoints::plain_http(&self.settings, self.via, &seeds);
         if let Some(topology) = &mut cached {
             plain_http.sort_client_urls(&mut topology.members);
@@ -139,7 +145,12 @@ impl Opener {
         };
         Access {
             report: AccessReport {
-                flags: self.settings.flags.clone(),
+                flags: match self.via {
+                    Via::Endpoints | Via::Docker | Via::Local | Via::Ssh => {
+                        self.settings.flags.clone()
+                    }
+                    _ => self.settings.flags_with_context.clone(),
+                },
                 from_cache,
                 notes: self.notes.clone(),
                 ..AccessReport::new(self.via, source)

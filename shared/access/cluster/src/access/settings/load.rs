@@ -7,8 +7,10 @@ use std::time::Duration;
 use base::error::ShownError;
 use kubernetes::{KubeOptions, current_context};
 
-use super::context_owner::{self, Purpose};
-use super::{ContextFile, Environment, Origin, Settings, targets_kube_context};
+use super::context_flags::flags_with_context;
+use super::{
+    ContextFile, Environment, Origin, Settings, prompt_for_password, targets_kube_context,
+};
 use crate::access::args::AccessArgs;
 
 /// How long to wait for a slow API server if the nodes are not cached. kubectl's default is no limit.
@@ -32,63 +34,48 @@ pub fn kube_options(settings: &Settings) -> KubeOptions {
     }
 }
 
-/// Merges the flags, the environment and the settings file of the kubeconfig context.
-pub fn settings(args: &AccessArgs) -> Result<Settings, ShownError> {
-    load(args, Purpose::Read)
-}
-
-/// Like [`settings`], but fails on any doubt that the settings file describes the context's cluster.
+/// Like [`settings`], for a command that can change the cluster. See [`Settings::is_for_change`].
 pub fn settings_for_change(args: &AccessArgs) -> Result<Settings, ShownError> {
-    load(args, Purpose::Change)
+    Ok(Settings {
+        is_for_change: true,
+        ..settings(args)?
+    })
 }
 
-fn load(args: &AccessArgs, purpose: Purpose) -> Result<Settings, ShownError> {
-    let environment = Environment::from_process();
+/// Merges the flags, the environment and the settings file of the kubeconfig context. Asks for a missing password.
+pub fn settings(args: &AccessArgs) -> Result<Settings, ShownError> {
+    let (args, environment) = (&prompt_for_password(args)?, Environment::from_process());
     // The file is named after the context, and finding the context needs the other settings.
-    let without_file = Settings::merge(args, &environment, None)?;
-    if !targets_kube_context(args, &environment) {
-        return Ok(without_file);
-    }
+    let mut settings = Settings::merge(args, &environment, None)?;
     // A broken default kubeconfig must not stop a user who gave endpoints. `access::open` reports the
     // error if the kubeconfig was named explicitly.
-    let context = current_context(&kube_options(&without_file)).ok().flatten();
-    let file = match &context {
-        Some(context) => ContextFile::load(&context.name)?,
-        None => None,
+    let Ok(Some(context)) = current_context(&kube_options(&settings)) else {
+        return Ok(settings);
     };
-    // A file that leads to the nodes describes the control plane's etcd, and not one in a namespace.
-    let file = file.filter(|it| {
-        !args.kube.selection().is_hosted()
-            || it.ssh.is_empty() && it.docker_hosts.is_empty() && it.endpoints.is_empty()
-    });
-    let settings = Settings::merge(args, &environment, file.as_ref())?;
-    if let Some(context) = &context
-        && let Some(path) = ContextFile::path(&context.name)
-    {
-        context_owner::check(
-            &path,
-            &addresses_from_file(args, &settings),
-            context,
-            purpose,
-        )?;
+    let flags = flags_with_context(args, &environment, &context.name);
+    if targets_kube_context(args, &environment) {
+        // A file that leads to the nodes describes the control plane's etcd, and not one in a namespace.
+        let file = ContextFile::load(&context.name)?.filter(|it| {
+            !args.kube.selection().is_hosted()
+                || it.ssh.is_empty() && it.docker_hosts.is_empty() && it.endpoints.is_empty()
+        });
+        settings = Settings::merge(args, &environment, file.as_ref())?;
+        if !may_use_local_etcd(&settings) {
+            settings.flags.clone_from(&flags);
+        }
     }
+    settings.flags_with_context = flags;
+    // A run reads the kubeconfig repeatedly, and must not follow a `kubectl config use-context` in another terminal.
+    settings.kube.context = Some(context.name);
     Ok(settings)
 }
 
-/// The settings file's addresses, if they select the cluster. A pattern stands for the context's own nodes.
-fn addresses_from_file(args: &AccessArgs, settings: &Settings) -> Vec<String> {
-    let mut addresses = Vec::new();
-    if !args.ssh.is_empty() || settings.endpoints_origin == Origin::Flag {
-        return addresses;
-    }
-    if settings.endpoints_origin == Origin::ContextFile {
-        addresses.extend_from_slice(&settings.endpoints);
-    }
-    let destinations = settings.ssh.iter().filter(|it| !it.is_pattern());
-    addresses.extend(destinations.map(ToString::to_string));
-    if settings.docker_origin == Origin::ContextFile {
-        let engines = settings.docker_hosts.iter().filter(|it| !it.is_pattern());
-        addresses.extend(engines.map(ToString::to_string));
-    }
-    addresses
+/// Whether this machine's etcd is used if there is one. A `--context` would select the Kubernetes API instead.
+fn may_use_local_etcd(settings: &Settings) -> bool {
+    let origins = [
+        settings.endpoints_origin,
+        settings.docker_origin,
+        settings.ssh_origin,
+    ];
+    settings.via.is_none() && !settings.has_kube_flags && origins == [Origin::Unset; 3]
 }

@@ -3,6 +3,7 @@
 //! Defines the access settings and the precedence of their sources.
 
 use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use base::error::ShownError;
@@ -59,8 +60,15 @@ pub struct Settings {
     pub has_kube_flags: bool,
     pub via: Option<Via>,
     pub helper_image: Option<String>,
-    /// The flags as given, for use in suggested commands.
+    /// The flags for suggested commands. They name the kubeconfig context if it is sure to select the cluster.
     pub flags: Vec<String>,
+    /// The flags for suggested commands once the Kubernetes API has been used.
+    pub flags_with_context: Vec<String>,
+    /// Whether the command can change the cluster, or vouches for its data. It then tolerates no doubt that the
+    /// settings file describes the context's cluster.
+    pub is_for_change: bool,
+    /// Whether the nodes have the context's CA. Only set for a change on nodes that the context did not select.
+    pub has_nodes_of_context: Arc<OnceLock<bool>>,
     /// Set if this tool created the cluster for a rehearsal.
     pub disposable: Option<DisposableCluster>,
     /// Whether to observe every etcd cluster on the nodes, because the member to replace may be in any.
@@ -170,6 +178,9 @@ impl Settings {
             via: args.via().map(Via::from),
             helper_image: args.helper_image.clone(),
             flags: args.to_flags(),
+            flags_with_context: args.to_flags(),
+            is_for_change: false,
+            has_nodes_of_context: Arc::default(),
             disposable: None,
             include_other_clusters: false,
             is_repair: false,
@@ -229,7 +240,7 @@ pub(crate) fn override_tls(discovered: TlsMaterial, given: &TlsMaterial) -> TlsM
 }
 
 /// Whether a kubectl, ssh or Docker flag was given. If so, `ETCDCTL_*` may describe another cluster.
-fn has_non_etcd_flag(args: &AccessArgs) -> bool {
+pub(super) fn has_non_etcd_flag(args: &AccessArgs) -> bool {
     args.kube.any_given()
         || !args.ssh.is_empty()
         || !args.docker.docker_host.is_empty()
@@ -259,7 +270,7 @@ fn first_non_empty<T: Clone, const N: usize>(lists: [(&Vec<T>, Origin); N]) -> (
 }
 
 /// Accepts the same spellings as Go's `strconv.ParseBool`.
-fn is_true(text: &str) -> bool {
+pub(super) fn is_true(text: &str) -> bool {
     matches!(text, "1" | "t" | "T" | "true" | "TRUE" | "True")
 }
 

@@ -3,10 +3,12 @@
 //! Merges the access flags with the environment and the context's settings file.
 
 mod context_file;
-mod context_owner;
+mod context_flags;
+pub(super) mod context_owner;
 pub mod disposable;
 pub mod endpoints;
 mod environment;
+mod kubernetes_ca;
 mod load;
 mod merge;
 pub mod named;

@@ -107,7 +107,11 @@ impl Recovery {
         let (commands, first) = (Commands(&self.observation), self.first_member());
         let Some((server, observed)) = first.server.as_ref().zip(first.find_in(&self.observation))
         else {
-            return commands.kubectl(words);
+            let settings = self.context.cluster.settings();
+            return match settings.has_nodes_of_context.get() {
+                Some(true) => model::kubectl_with(&settings.flags_with_context, words),
+                _ => commands.kubectl_change(words),
+            };
         };
         let program = match server.distribution {
             Distribution::Rke2 => join([

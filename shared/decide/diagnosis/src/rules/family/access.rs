@@ -2,7 +2,7 @@
 
 //! Rules for problems with this tool's access to etcd, such as wrong endpoints or credentials.
 
-use model::{Probe, ProbeError, ListSource, ProbeErrorKind, Via};
+use model::{ListSource, Probe, ProbeError, ProbeErrorKind, Via};
 use planner::Need;
 
 use crate::report::{Evidence, Finding, Severity, Subject};
