@@ -46,7 +46,11 @@ pub fn only_a_kubeconfig() {
         let text = refusal.text();
         let mut commands = lab::printed_commands(&text);
         let anyway = commands.find(|line| line.ends_with("--even-if-no-snapshot"));
-        user.expect(&format!("{} --yes", anyway.unwrap()), 0, &phrases);
+        user.expect(
+            &format!("{} --yes --even-if-no-lock", anyway.unwrap()),
+            0,
+            &phrases,
+        );
     });
     let after = names();
     // Events and leases expire by themselves.
@@ -130,7 +134,10 @@ pub fn shrink() {
     );
     assert!(!report.contains("To get back to three"));
     let delete = report.lines().find(|line| line.contains("delete node"));
-    shell(delete.unwrap().trim().trim_start_matches("$ "));
+    // No context was read, so the operator fills it in.
+    let delete = delete.unwrap().trim().trim_start_matches("$ ");
+    assert!(delete.contains("--context THIS-CLUSTER"), "{delete}");
+    shell(&delete.replace("THIS-CLUSTER", "$(kubectl config current-context)"));
     assert_eq!(shell("kubectl get nodes -oname"), "node/n1\nnode/n2\n");
 }
 

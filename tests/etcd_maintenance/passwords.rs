@@ -93,7 +93,11 @@ fn a_full_learner_is_removed_first(user: &User) {
     assert!(!report.contains("s3cret"));
     for verb in ["remove m3", "defrag"] {
         let command = printed(&report, verb).unwrap();
-        user.expect(&format!("env ETCDCTL_PASSWORD=s3cret {command}"), 0, &[]);
+        user.expect(
+            &format!("env ETCDCTL_PASSWORD=s3cret {command} --even-if-no-lock"),
+            0,
+            &[],
+        );
     }
 }
 

@@ -27,10 +27,11 @@ pub fn a_second_run_is_refused_during_the_alarm() {
     let cluster = full_cluster(3_000);
     let user = User::of(&cluster);
     an_error_of_the_disk_is_shown(&cluster, &user);
-    let first = user.run_until(&user.replace("defrag --yes"), "snapshot");
+    user.expect_replace("defrag --yes", REFUSED, &["(no-lock)", "--even-if-no-lock"]);
+    let first = user.run_until(&user.replace("defrag --yes --even-if-no-lock"), "snapshot");
     first.signal("STOP");
     let phrases = ["another process on this machine", "nothing was changed"];
-    user.expect_replace("defrag m2 --yes", REFUSED, &phrases);
+    user.expect_replace("defrag m2 --yes --even-if-no-lock", REFUSED, &phrases);
     first.signal("CONT");
     first.end().good();
 }
@@ -39,7 +40,11 @@ pub fn a_second_run_is_refused_during_the_alarm() {
 fn an_error_of_the_disk_is_shown(cluster: &EtcdProcesses, user: &User) {
     let [snap, away] = ["m0/member/snap", "away"].map(|name| cluster.log(0).with_file_name(name));
     std::fs::rename(&snap, &away).unwrap();
-    user.expect_replace("defrag m0 --yes", 1, &["no such file or directory"]);
+    user.expect_replace(
+        "defrag m0 --yes --even-if-no-lock",
+        1,
+        &["no such file or directory"],
+    );
     std::fs::rename(&away, &snap).unwrap();
 }
 
@@ -54,7 +59,7 @@ pub fn a_long_election() {
     let leader = (0..3).find(is_leader).unwrap();
     let user = User::of(&cluster);
     let run = user.run_until(
-        &user.replace("defrag --yes --command-timeout 2s"),
+        &user.replace("defrag --yes --even-if-no-lock --command-timeout 2s"),
         "compact",
     );
     run.signal("STOP");

@@ -3,6 +3,7 @@
 //! Runs the automatic steps of the plan and those that the operator has answered, and observes the cluster again
 //! after each operation.
 
+mod access;
 pub mod answers;
 mod question;
 mod screen;
@@ -14,7 +15,7 @@ use base::error::{Kind, ShownError};
 use base::list::add_new;
 use cli::output::Printer;
 use cluster::access::args::AccessArgs;
-use cluster::access::{open, prompt_for_password};
+use cluster::access::open;
 use cluster::observe::{ObserveOptions, observe};
 use diagnosis::blockers::CLUSTER_API_WARNING;
 use diagnosis::report::{Assessment, Verdict};
@@ -30,7 +31,7 @@ use planner::{Command, KeptData, Operation, Plan, Refusal, RefusalId, Step, Step
 use self::answers::{Answers, work_of};
 use self::question::{Question, step_after};
 use self::screen::Ending;
-use crate::args::{environment, parse_access_flags};
+use crate::args::environment;
 use crate::exit;
 
 /// A member that is starting looks like one that needs the operator, so such a result is checked again.
@@ -38,7 +39,8 @@ const SETTLE_PAUSES: [Duration; 2] = [Duration::from_secs(2), Duration::from_sec
 
 pub struct Repair {
     environment: Environment,
-    access: AccessArgs,
+    /// Whether the user has agreed on the terminal to ssh logins that no flag asks for.
+    may_log_in: bool,
     progress: RepairProgress,
     presenter: Presenter,
     is_dry_run: bool,
@@ -57,6 +59,8 @@ pub struct Repair {
     is_join_optional: bool,
     shown_problems: BTreeSet<String>,
     is_question_shown: bool,
+    /// The cluster and its hosts, as they were last printed.
+    shown_scope: String,
 }
 
 /// What follows an operation.
@@ -79,10 +83,9 @@ impl Repair {
         options.choices.overridden.clear();
         options.choices.also_remove.clear();
         options.aside_dir = None;
-        let access = prompt_for_password(access)?;
         Ok(Self {
             environment: environment(options, access.clone(), printer)?,
-            access,
+            may_log_in: false,
             presenter: Presenter {
                 printer,
                 format,
@@ -99,6 +102,7 @@ impl Repair {
             is_join_optional: false,
             shown_problems: BTreeSet::new(),
             is_question_shown: false,
+            shown_scope: String::new(),
         })
     }
 
@@ -109,6 +113,9 @@ impl Repair {
         Box::pin(self.check_answers(&mut assessment)).await?;
         let mut is_answered = false;
         if assessment.plan.automatic_steps().is_empty() {
+            if let Some(code) = self.check_access(&assessment).await? {
+                return Ok(code);
+            }
             let question = Box::pin(self.pose(&mut assessment)).await?;
             is_answered = self.take_answer(&mut assessment, &question).is_some();
         }
@@ -126,8 +133,14 @@ impl Repair {
 
     pub async fn run(&mut self) -> Result<u8, ShownError> {
         let mut assessment = cancel_on_interrupt(self.assess()).await?;
+        if let Some(code) = self.check_access(&assessment).await? {
+            return Ok(code);
+        }
         Box::pin(self.check_answers(&mut assessment)).await?;
         loop {
+            if let Some(code) = self.check_access(&assessment).await? {
+                return Ok(code);
+            }
             let mut question = Question::default();
             if self.next_operation(&assessment.plan).is_none() {
                 question = Box::pin(self.pose(&mut assessment)).await?;
@@ -398,6 +411,11 @@ impl Repair {
         loop {
             let access = Box::pin(open(settings.clone())).await?;
             let mut observation = Box::pin(observe(access, &ObserveOptions::default())).await?;
+            // The flags can gain a context once the access method is known.
+            let own_flags = &mut self.environment.options.access_flags;
+            if *own_flags == settings.flags {
+                own_flags.clone_from(&observation.access.flags);
+            }
             observation.unfinished_runs = unfinished_runs(&observation);
             if self.presenter.format == Format::Text {
                 observation.name_unstarted_members();
@@ -483,10 +501,16 @@ impl Repair {
         }
         // A comparison changes nothing, and what follows from it is confirmed separately.
         let only_reads = operations == [Operation::CompareFiles];
+        let overridden = self.show_doubts(assessment, &operations);
         self.progress.confirmed = operations;
-        Ok(self.progress.yes
+        let is_confirmed = self.progress.yes
             || only_reads
-            || command::ask(printer, "run this plan", "repair", unchanged).await?)
+            || command::ask(printer, "run this plan", "repair", unchanged).await?;
+        add_new(
+            &mut self.answers.overridden,
+            overridden.filter(|_| is_confirmed),
+        );
+        Ok(is_confirmed)
     }
 
     /// The environment with the overrides that the operator has given.
@@ -513,7 +537,10 @@ impl Repair {
             own.options.choices = own.options.choices.merge_with_earlier(run.choices.clone());
             own.options.aside_dir.clone_from(&run.aside_dir);
         }
-        let own = self.with_access(own, run.as_ref().map_or(flags, |run| &run.access_flags))?;
+        let own = match &run {
+            Some(run) => self.with_given_access(own, &run.access_flags)?,
+            None => self.with_access(own, flags)?,
+        };
         Box::pin(perform(
             work,
             own,
@@ -522,25 +549,6 @@ impl Repair {
             self.presenter,
         ))
         .await
-    }
-
-    /// A step can need other flags than the check, such as `--ssh` for a node.
-    fn with_access(
-        &self,
-        mut own: Environment,
-        flags: &[String],
-    ) -> Result<Environment, ShownError> {
-        if flags != own.options.access_flags {
-            let unknown = |error| {
-                ShownError::usage("the access flags of the step are not understood")
-                    .caused_by(error)
-            };
-            let mut access = parse_access_flags(flags).map_err(unknown)?;
-            access.etcd.password.clone_from(&self.access.etcd.password);
-            own.options.access_flags = flags.to_vec();
-            own = environment(own.options, access, own.printer)?;
-        }
-        Ok(own)
     }
 
     /// Ends after an operation has failed and said how to resume it.

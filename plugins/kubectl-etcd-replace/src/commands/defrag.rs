@@ -25,6 +25,7 @@ const OVERRIDES: &[RefusalId] = &[
     RefusalId::NoRoom,
     RefusalId::NoMemory,
     RefusalId::NoSnapshot,
+    RefusalId::NoLock,
 ];
 
 #[derive(Args)]

@@ -24,6 +24,7 @@ Examples:
 const OVERRIDES: &[RefusalId] = &[
     RefusalId::MoreDataThanHere,
     RefusalId::UnsafeRemoval,
+    RefusalId::NoLock,
     RefusalId::ReferringContainers,
     RefusalId::HeldByAService,
     RefusalId::ComposeProject,

@@ -25,7 +25,7 @@ older copy, it does replace a member whose data could not be compared, and says
 so. That data stays on the node until `cleanup`.";
 
 #[derive(Args)]
-#[command(after_help = EXAMPLES, args = overrides::flags(OVERRIDES))]
+#[command(after_help = EXAMPLES, args = overrides::flags(&[OVERRIDES, &[planner::RefusalId::NoLock]].concat()))]
 pub struct RepairArgs {
     #[command(flatten)]
     pub mode: ModeArgs,

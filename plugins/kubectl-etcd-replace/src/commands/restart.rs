@@ -18,7 +18,7 @@ Examples:
   kubectl etcd-replace restart --ssh ubuntu@10.0.0.1";
 
 #[derive(Args)]
-#[command(after_help = EXAMPLES, args = crate::overrides::flags(&[RefusalId::StartUnchecked, RefusalId::WouldFail]))]
+#[command(after_help = EXAMPLES, args = crate::overrides::flags(&[RefusalId::StartUnchecked, RefusalId::WouldFail, RefusalId::NoLock]))]
 // A restart takes no snapshot.
 #[command(mut_arg("snapshot_on_node", |arg| arg.hide(true)))]
 #[command(mut_arg("snapshot_dir", |arg| arg.hide(true)))]

@@ -36,6 +36,11 @@ impl Repair {
         if self.shown_problems.insert(assessment.summary.clone()) || !self.has_changed_nothing() {
             self.print_verdict(assessment);
         }
+        let scope = engine::Scope::of(&assessment.observation).describe();
+        if !briefing.steps.is_empty() && scope != self.shown_scope {
+            self.presenter.paragraph(&format!("Cluster {scope}"));
+            self.shown_scope = scope;
+        }
         let causes = briefing
             .causes
             .iter()

@@ -20,7 +20,7 @@ use model::{AccessReport, ClusterId, Observation, ProcessObservation, Via};
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
-use crate::{Backend, Options, endpoints, lock};
+use crate::{Backend, Options, Scope, endpoints, lock};
 
 /// How long to wait for the discovered cluster to answer again, while only another cluster responds.
 const WRONG_CLUSTER_SECONDS: u32 = 10;
@@ -47,6 +47,7 @@ struct Discovery {
     cluster_id: Option<ClusterId>,
     report: AccessReport,
     site: Option<String>,
+    scope: Scope,
     tls: TlsMaterial,
     plain_http: PlainHttp,
     /// The tunnel, such as a port-forward, that replaces direct connections.
@@ -146,6 +147,16 @@ impl Cluster {
         self.discovery.borrow().as_ref()?.site.clone()
     }
 
+    /// `None` before the first observation.
+    pub(crate) fn scope(&self) -> Option<Scope> {
+        Some(self.discovery.borrow().as_ref()?.scope.clone())
+    }
+
+    /// The access flags for printed commands. They can gain a context once the access method is known.
+    pub(crate) fn flags(&self) -> Option<Vec<String>> {
+        Some(self.discovery.borrow().as_ref()?.report.flags.clone())
+    }
+
     /// The user that was given, or else the one that the pods' definition names.
     pub fn login(&self) -> Option<cluster::access::Login> {
         self.discovery.borrow().as_ref()?.login.clone()
@@ -238,6 +249,7 @@ impl Cluster {
         let mut discovery = Discovery {
             cluster_id: None,
             site: None,
+            scope: Scope::default(),
             report: access.report.clone(),
             tls: access.tls.clone(),
             plain_http: access.plain_http.clone(),
@@ -272,6 +284,7 @@ impl Cluster {
         discovery.cluster_id = ClusterView::new(&observation).answering_cluster();
         discovery.kubernetes.clone_from(&observation.kubernetes);
         discovery.site = observation.site();
+        discovery.scope = Scope::of(&observation);
         *self.discovery.borrow_mut() = Some(discovery);
         Ok(observation)
     }

@@ -41,10 +41,33 @@ pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, Sh
             run.who
         ));
     }
+    // A plan that the user reads and confirms settles these doubts. `--yes` does not.
+    let (mut no_lock, mut cache_doubt) = (None, None);
+    if plan
+        .summary
+        .refusals
+        .iter()
+        .all(|it| it.override_flag.is_some())
+    {
+        no_lock = plan
+            .lock_refusal()
+            .filter(|it| !context.options.overrides(it.id));
+    }
+    if !plan.is_refused() && !plan.steps.is_empty() {
+        cache_doubt = plan.scope.cache_doubt().filter(|_| !context.has_begun());
+    }
+    if mode.yes {
+        cache_doubt.map_or(Ok(()), Err)?;
+        plan.summary.refusals.extend(no_lock.take());
+    } else {
+        let doubts = no_lock.iter().map(|it| it.sentence.as_str());
+        let doubts = doubts.chain(cache_doubt.iter().map(ShownError::message));
+        plan.summary.notes.extend(doubts.map(|it| format!("{it}.")));
+    }
     let runs_at_once = mode.yes && !mode.dry_run && !plan.is_refused() && !plan.steps.is_empty();
     match mode.output {
         // Steps that will not run would only hide the reason. A table shows what was found on each member.
-        Format::Text if plan.is_refused() && !mode.dry_run => {
+        Format::Text if plan.is_refused() => {
             report_refusals(operation, &plan);
             let summary = &plan.summary;
             if !summary.table.rows.is_empty() || !summary.differences.is_empty() {
@@ -91,6 +114,8 @@ pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, Sh
     if !(mode.yes || confirm(context, &summary.title, &summary.confirmation).await?) {
         return Ok(exit::PLANNED);
     }
+    let overridden = &mut operation.context_mut().options.choices.overridden;
+    overridden.extend(no_lock.map(|it| it.id));
     execute(operation, mode.output).await
 }
 
@@ -141,6 +166,9 @@ pub async fn roll_back<O: Operation>(operation: &mut O, yes: bool) -> Result<u8,
     let context = operation.context();
     let action = format!("roll back {}", context.run().title());
     let printer = context.printer;
+    if let Some(scope) = context.cluster.scope() {
+        printer.note(&format!("Cluster {}", scope.describe()));
+    }
     if !(yes || confirm(context, &action, &operation.summary().confirmation).await?) {
         return Ok(exit::PLANNED);
     }

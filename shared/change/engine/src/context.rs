@@ -7,6 +7,7 @@ mod election;
 mod lease;
 mod local_lock;
 mod locks;
+mod node_locks;
 mod peers;
 
 use std::cell::{Cell, RefCell};
@@ -100,6 +101,10 @@ pub struct Context {
     pub(crate) lacks_lock_file: bool,
     /// The lock file on this machine, for a run that may be unable to write the lock in etcd.
     pub(crate) local_lock: Option<cli::system::Lock>,
+    /// Whether the run takes the vote of a working member away for a while.
+    pub interrupts_members: bool,
+    /// The nodes with a lock file that stands in for the lock in etcd.
+    pub(crate) locked_nodes: RefCell<Vec<Rc<dyn MemberManager>>>,
     /// Whether the current step may have changed something. The user is told so if the step is refused.
     pub(crate) may_have_changed: Cell<bool>,
     /// When the quorum was first seen to be missing. It limits the total wait for an election.
@@ -155,6 +160,20 @@ impl Context {
                 .snapshot_dir
                 .get_or_insert(runs_dir.with_file_name("snapshots"));
         }
+        let settings = cluster.settings();
+        if options.access_flags == settings.flags {
+            // An undeletion writes to the context's API server, whichever flags lead to etcd.
+            if run.operation == Kind::Undelete {
+                options
+                    .access_flags
+                    .clone_from(&settings.flags_with_context);
+            } else if let Some(flags) = cluster
+                .flags()
+                .filter(|it| *it == settings.flags_with_context)
+            {
+                options.access_flags = flags;
+            }
+        }
         let since = run.begun_at.unwrap_or_else(Timestamp::now);
         Self {
             lock_holder: LockHolder {
@@ -180,6 +199,8 @@ impl Context {
             is_locked: false,
             lacks_lock_file: false,
             local_lock: None,
+            interrupts_members: false,
+            locked_nodes: RefCell::default(),
             may_have_changed: Cell::default(),
             no_quorum_since: Cell::default(),
             outer_run: None,

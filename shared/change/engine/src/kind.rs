@@ -23,6 +23,11 @@ pub enum Kind {
 }
 
 impl Kind {
+    /// Whether lock files on all nodes stand in for the lock in etcd, if an alarm forbids that.
+    pub fn locks_all_nodes_during_alarm(self) -> bool {
+        matches!(self, Self::Restart | Self::Defrag)
+    }
+
     pub const ALL: [Self; 9] = [
         Self::Replace,
         Self::Recover,

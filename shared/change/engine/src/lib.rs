@@ -27,6 +27,7 @@ pub mod presenter;
 mod progress;
 mod report;
 pub mod run;
+mod scope;
 mod step_id;
 pub mod target;
 
@@ -41,4 +42,5 @@ pub use options::{Choices, Options, RepairProgress};
 pub use plan::{Plan, PlannedStep, Summary, Table};
 pub use poll::poll;
 pub use report::Report;
+pub use scope::{Scope, no_lock_refusal};
 pub use step_id::StepId;

@@ -6,14 +6,18 @@ use model::ClusterId;
 use planner::{Refusal, RefusalId};
 use serde::Serialize;
 
-use crate::{Kind, Operation, StepId, StepText};
+use crate::{Kind, Operation, Scope, StepId, StepText};
 
 #[derive(Debug, Serialize)]
 pub struct Plan {
     pub operation: Kind,
     #[serde(flatten)]
     pub summary: Summary,
+    /// The hosts of the members.
+    pub hosts: Vec<String>,
     pub steps: Vec<PlannedStep>,
+    #[serde(skip)]
+    pub(crate) scope: Scope,
 }
 
 /// The part of a plan that the operation provides, apart from its steps.
@@ -85,6 +89,14 @@ impl Plan {
             }
         });
         let mut summary = operation.summary();
+        let scope = operation.context().cluster.scope();
+        // An undeletion names the API server to which it writes.
+        if let Some(scope) = &scope
+            && summary.facts.iter().all(|(label, _)| *label != "cluster")
+        {
+            summary.facts.insert(0, ("cluster", scope.describe()));
+        }
+        let scope = scope.unwrap_or_default();
         for Refusal { id, overridden, .. } in &summary.refusals {
             base::log::event(format!(
                 "refusal: {}, overridden: {overridden}",
@@ -100,8 +112,18 @@ impl Plan {
         Self {
             operation: operation.context().run().operation,
             summary,
+            hosts: scope.hosts(),
             steps: steps.collect(),
+            scope,
         }
+    }
+
+    /// The refusal for steps that would interrupt a member without any lock.
+    pub(crate) fn lock_refusal(&self) -> Option<Refusal> {
+        let interrupts = |it: &PlannedStep| !it.is_done && it.step.interrupts_member();
+        self.scope
+            .lock_refusal()
+            .filter(|_| self.steps.iter().any(interrupts))
     }
 
     /// Whether a refusal applies that the user has not overridden.

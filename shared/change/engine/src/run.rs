@@ -85,17 +85,24 @@ async fn with_journal<O: Operation, T>(
     let (lease, cluster) = (Rc::clone(&context.lease), Rc::clone(&context.cluster));
     let (progress, printer) = (Rc::clone(&context.progress), context.printer);
     let is_nested = context.is_nested();
-    tokio::select! {
+    let result = tokio::select! {
         result = Box::pin(work(operation)) => result,
         never = lease.keep_alive(&cluster) => never,
         // The outer run already reports the waits of a nested one.
         never = progress.report_waits(printer), if !is_nested => never,
-    }
+    };
+    Box::pin(operation.context().unlock_nodes()).await;
+    result
 }
 
 /// Opens the journal, lets the operation save its own records, and then records the start.
 fn begin<O: Operation>(operation: &mut O) -> Result<(), ShownError> {
     operation.context_mut().open_journal()?;
+    let steps = operation.steps();
+    let interrupts = steps
+        .iter()
+        .any(|it| it.id().interrupts_member() && !it.is_done(operation));
+    operation.context_mut().interrupts_members = interrupts;
     let first_step = StepId::Observe;
     operation.checkpoint(first_step)?;
     operation.context().begin()

@@ -27,6 +27,13 @@ macro_rules! steps {
     };
 }
 
+impl StepId {
+    /// Whether the step takes the vote of a working member away for a while.
+    pub(crate) fn interrupts_member(self) -> bool {
+        matches!(self, Self::Defragment | Self::RaiseQuota | Self::Restart)
+    }
+}
+
 steps! {
     #[default]
     Observe "observe": "waiting for the members and their nodes to respond";

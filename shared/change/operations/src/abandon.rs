@@ -105,13 +105,14 @@ async fn check_not_running(context: &Context, observation: &Observation) -> Resu
 /// Removes the run's lock from every reachable node, and returns the number of locks removed.
 async fn unlock_nodes(context: &Context, observation: &Observation) -> Result<usize, ShownError> {
     let (run, view) = (context.run(), ClusterView::new(observation));
-    let locks_nodes = matches!(run.operation, Kind::Replace | Kind::Remove | Kind::Recover);
-    if !locks_nodes {
+    let locks_one = matches!(run.operation, Kind::Replace | Kind::Remove);
+    let locks_all = run.operation == Kind::Recover || run.operation.locks_all_nodes_during_alarm();
+    if !locks_one && !locks_all {
         return Ok(0);
     }
     // A replacement or removal locks only its member's node, so try that first. Use the user's
     // name for it, because the member may be neither listed nor running. Only that node may get a helper pod.
-    if run.operation != Kind::Recover
+    if locks_one
         && let Ok(resolved) = target::find(observation, &run.named, /* is_node */ true)
     {
         let request = NodeRequest {

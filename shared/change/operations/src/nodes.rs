@@ -10,10 +10,11 @@ use cluster::data::StoredData;
 use diagnosis::blockers::Candidate;
 use diagnosis::view::{ClusterView, MemberView, Target};
 use engine::target::ResolvedTarget;
-use engine::{Context, Failure};
+use engine::{Context, Failure, Kind};
+use futures_util::future::join_all;
 use machine::Machine;
 use member_manager::view::Obstacle;
-use member_manager::{MemberManager, NodeRequest, OpenOutcome};
+use member_manager::{MemberManager, NodeRequest};
 use model::Observation;
 use planner::{Refusal, RefusalId};
 
@@ -64,26 +65,15 @@ pub fn open_request<'a>(
     }
 }
 
-/// Opens the member's node. Returns `None` if the user's access flags give no way to manage its process.
-/// A privileged helper pod or an ephemeral container is only started with `may_use_pod`.
+/// Like [`Context::try_open_node`], with the machine.
 pub async fn try_open(
     context: &Context,
     request: &NodeRequest<'_>,
     may_use_pod: bool,
 ) -> Result<Option<ReachedNode>, ShownError> {
     let machine = request.discovered_node().and_then(|node| node.machine.ok());
-    let is_container = request
-        .process
-        .is_some_and(|process| process.is_plain_container());
-    if machine.is_none() && !is_container && !may_use_pod {
-        return Ok(None);
-    }
-    let opened = context.cluster.open_node(request, &context.options).await?;
-    let OpenOutcome::Ready(manager) = opened else {
-        return Ok(None);
-    };
-    let manager = manager.into();
-    Ok(Some(ReachedNode { manager, machine }))
+    let manager = context.try_open_node(request, may_use_pod).await?;
+    Ok(manager.map(|manager| ReachedNode { manager, machine }))
 }
 
 /// The files of a running member, if its node is reached.
@@ -136,8 +126,9 @@ pub async fn open(
     )
 }
 
-/// Looks for another run's lock file on the other nodes, if an alarm has prevented the lock in etcd. Each run
-/// writes its own file before it looks, so at least one of two concurrent runs finds the other.
+/// Excludes other runs with lock files, if an alarm has prevented the lock in etcd. Each run writes its own files
+/// before it looks for others, so at least one of two concurrent runs finds the other. A run that takes a vote away
+/// must be able to do that on the node of every healthy voter.
 pub async fn check_other_locks(
     context: &Context,
     candidate: &Candidate<'_>,
@@ -145,32 +136,60 @@ pub async fn check_other_locks(
     if context.has_etcd_lock() {
         return Ok(());
     }
-    let view = &candidate.view;
-    let own = candidate.member().map(|it| it.observed);
-    let others = view
-        .members
-        .iter()
-        .filter(|it| !own.is_some_and(|own| std::ptr::eq(own, it.observed)));
-    let reads = others.map(async |member| {
-        let resolved = resolve_member(member);
-        let request = open_request(context, view.observation, &resolved);
-        let node = try_open(context, &request, /* may_use_pod */ false)
-            .await
-            .ok()??;
-        node.manager.observe().await.ok()
-    });
-    for node in futures_util::future::join_all(reads)
-        .await
-        .into_iter()
-        .flatten()
-    {
-        if let Some(holder) = node
-            .lock
+    let (view, own) = (&candidate.view, candidate.member());
+    let has_vote = |it: &MemberView<'_>| it.health.is_healthy() && !it.observed.is_learner();
+    let mut others = Vec::from_iter(&view.members);
+    others.retain(|it| !own.is_some_and(|own| std::ptr::eq(own.observed, it.observed)));
+    // All runs lock in the same order, so that one of them gets every node.
+    others.sort_by_key(|it| it.observed.id());
+    let nodes = join_all(
+        others
+            .iter()
+            .map(|it| context.node_of(view.observation, it)),
+    )
+    .await;
+    let mut written = Ok(());
+    for (member, node) in others.iter().zip(&nodes) {
+        if let Some(node) = node
             .as_ref()
-            .filter(|it| it.run != context.lock_holder.run)
+            .filter(|_| written.is_ok() && context.interrupts_members && has_vote(member))
         {
-            return engine::refuse(lock_file_refusal(holder, &node, &context.options));
+            written = context.lock_node(node).await;
         }
+    }
+    let reads = nodes.iter().map(async |node| {
+        let node = node.as_ref()?;
+        node.clear_cache();
+        node.observe().await.ok()
+    });
+    let mut unlocked = Vec::new();
+    for (member, node) in others.iter().zip(join_all(reads).await) {
+        if let Some(node) = &node
+            && let Some(holder) = node
+                .lock
+                .as_ref()
+                .filter(|it| it.run != context.lock_holder.run)
+        {
+            return engine::refuse(lock_file_refusal(holder, node, &context.options));
+        }
+        if has_vote(member) && node.is_none_or(|it| context.interrupts_members && it.lock.is_none())
+        {
+            unlocked.push(member.label().to_owned());
+        }
+    }
+    // If another run was faster, the refusal above has said more.
+    written?;
+    let takes_vote = context.interrupts_members
+        || own.is_some_and(has_vote)
+            && (context.run().operation == Kind::Remove
+                || context.options.overrides(RefusalId::TargetHealthy));
+    // With fewer than three voters, one interruption already costs the quorum.
+    if takes_vote
+        && view.quorum.voters >= 3
+        && !unlocked.is_empty()
+        && !context.options.overrides(RefusalId::NoLock)
+    {
+        return engine::refuse(engine::no_lock_refusal(&unlocked));
     }
     Ok(())
 }

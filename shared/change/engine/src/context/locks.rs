@@ -66,7 +66,12 @@ impl Context {
     /// a member is paused. This is refused if another run has taken the lock.
     pub async fn renew_lock(&mut self) -> Result<(), Failure> {
         match self.lease.id.take() {
-            Some(_) => self.acquire_etcd_lock().await,
+            Some(old) => {
+                self.acquire_etcd_lock().await?;
+                // An alarm that was raised since forbids a new lease, but the old one can still be renewed.
+                self.lease.id.set(self.lease.id.get().or(Some(old)));
+                Ok(())
+            }
             None => Ok(()),
         }
     }
@@ -135,7 +140,10 @@ impl Context {
                 }
                 Err(error) if lock::writes_are_forbidden(&error) => {
                     self.lock_locally()?;
-                    self.warn_no_etcd_lock(&format!("etcd rejects writes ({error})"));
+                    // Such a run goes on to lock the nodes, or needs the user's consent.
+                    if !self.interrupts_members {
+                        self.warn_no_etcd_lock(&format!("etcd rejects writes ({error})"));
+                    }
                     return Ok(());
                 }
                 Err(error) if error.probe_error_kind() == ProbeErrorKind::Auth => {

@@ -162,7 +162,11 @@ impl Defrag {
         // Take the lock in etcd only if there is a quorum, which may be lost until this member starts.
         // One healthy voter proves a quorum, because it has answered a linearizable read.
         if self.view().quorum.healthy_voters > 0 {
+            let was_locked = self.context.is_locked();
             self.context.lock().await?;
+            if !was_locked && direction == Direction::Apply {
+                crate::nodes::check_other_locks(&self.context, &self.candidate()).await?;
+            }
         }
         if !self.was_removed(id) {
             let node = self.open_voter_node(&change.member).await?;

@@ -45,7 +45,13 @@ impl<O: ClusterOperation> Step<O> for Observe {
         if is_refused || age.is_negative() || age > MAX_OBSERVATION_AGE {
             operation.recheck().await?;
         }
-        operation.after_first_check()
+        operation.after_first_check()?;
+        // A pod's etcdctl cannot take the lock in etcd, so no `Lock` step follows.
+        let (context, candidate) = (operation.context(), operation.candidate());
+        if context.cluster.etcdctl().is_some() && candidate.view.has_nospace_alarm() {
+            crate::nodes::check_other_locks(context, &candidate).await?;
+        }
+        Ok(())
     }
 }
 
