@@ -35,6 +35,7 @@ fn help(id: RefusalId) -> Option<&'static str> {
         NoRoom => "Continue although disk space is low for the new data",
         StartUnchecked => "Start a member although nothing shows that its data fits the cluster",
         NoSnapshot => "Clear a NOSPACE alarm although no snapshot can be taken first",
+        NoLock => "Interrupt a member during an alarm although nothing keeps another operator from doing so too",
         NoMemory => "Raise the quota although a member has too little memory for it",
         ReferringContainers => "Continue although other containers refer to this one",
         HeldByAService => "Continue although the container runs in the foreground and a service may manage it",

@@ -117,6 +117,9 @@ refusals! {
     AnotherReplace "another-replace":
         "another run is in progress",
         "Two concurrent runs could stop or remove two members.";
+    NoLock "no-lock" override "--even-if-no-lock":
+        "a member would be interrupted without any lock",
+        "During an alarm, etcd cannot store the lock, so it takes a file on the node of every healthy voter. Without those, two operators could interrupt two members at once, and lose the quorum.";
     HashUnequal "hash-unequal":
         "the remaining members hold different data",
         "The new member could copy the wrong data.";
