@@ -40,6 +40,7 @@ pub(crate) async fn check_start(
     if let Some(holder) = node_view
         .lock
         .as_ref()
+        .filter(|holder| holder.run != context.lock_holder.run)
         .filter(|holder| !has_started_successor(context, holder))
     {
         return refuse(lock_file_refusal(holder, &node_view, &context.options));
