@@ -56,6 +56,7 @@ fn a_password_stays_on_tls_and_is_asked_for_once() {
     let (plain, requests) = plain_port();
     let advertise = |cluster: &mut EtcdProcesses, urls: &str| {
         cluster.kill(2);
+        cluster.flags.truncate(flags.len());
         cluster
             .flags
             .push(format!("--advertise-client-urls={urls}"));
@@ -129,10 +130,14 @@ fn a_settings_file_leads_a_change_only_to_the_cluster_of_its_context() {
         .unwrap();
     cluster.wait_healthy().unwrap();
     replace("staging", "move-leader --yes").expect(2, &["has another Kubernetes CA"]);
-    let plan = replace("production", "remove m2 --dry-run").text();
-    for phrase in ["of the context admin, on 127.", " (m2)", "--context admin"] {
-        lab::assert_contains(&plan, phrase);
+    let plans =
+        ["m0", "m1"].map(|it| replace("production", &format!("move-leader {it} --dry-run")).text());
+    for phrase in ["of the context admin, on 127.", " (m2)"] {
+        lab::assert_contains(&plans.concat(), phrase);
     }
+    let file = workstation.path("production");
+    let advice = format!("--kubeconfig {} --context admin", file.display());
+    replace("production", "restart m2 --yes").expect(3, &[&advice]);
     let _ = fs::remove_dir_all(workstation.path(".cache"));
     replace("staging", "move-leader --yes").expect(2, &["was used for the cluster at"]);
 

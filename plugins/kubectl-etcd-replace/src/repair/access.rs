@@ -127,3 +127,63 @@ impl Repair {
         Some(refusal.id)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use cli::output::Printer;
+    use diagnosis::testing::world::{Fault, World};
+    use engine::RepairProgress;
+
+    use super::super::Answers;
+    use super::*;
+
+    #[tokio::test]
+    async fn yes_covers_neither_a_new_login_nor_hosts_from_the_cache() {
+        let repair = |flag: &str| {
+            let access = parse_access_flags(&[flag.to_owned()]).unwrap();
+            let progress = RepairProgress {
+                yes: true,
+                ..RepairProgress::default()
+            };
+            let (options, printer) = (Options::default(), Printer::new(true, true));
+            Repair::new(
+                options,
+                &access,
+                progress,
+                Answers::default(),
+                Format::Json,
+                printer,
+            )
+            .unwrap()
+        };
+        let mut observation = World::new(3, &[(1, Fault::Corrupt)]).observe(None);
+        observation.access.flags = vec!["--ssh n1".to_owned()];
+        let assessment = cluster::assess(observation.clone());
+        assert_eq!(
+            repair("--ssh n1").check_access(&assessment).await.unwrap(),
+            None
+        );
+
+        let mut without_ssh = repair("--endpoints 127.0.0.1:1");
+        let code = without_ssh.check_access(&assessment).await.unwrap();
+        assert_eq!(code, Some(crate::exit::REFUSED));
+        let command = without_ssh.refusals[0].commands[0].as_str();
+        assert_eq!(command, "kubectl etcd-replace repair --ssh n1");
+        let environment = without_ssh.environment.clone();
+        assert!(
+            without_ssh
+                .with_access(environment, &observation.access.flags)
+                .is_err()
+        );
+
+        observation.access.from_cache = Some(observation.taken_at);
+        let error = repair("--ssh n1")
+            .check_access(&cluster::assess(observation))
+            .await
+            .unwrap_err();
+        assert!(
+            error.message().contains("only the member cache"),
+            "{error:?}"
+        );
+    }
+}

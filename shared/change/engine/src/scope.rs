@@ -73,7 +73,7 @@ impl Scope {
             text += if position == 0 { ", on " } else { ", " };
             text += host;
             // A pod's name is the beginning of its host name.
-            if !label.starts_with(host) && host.split('.').next() != Some(label.as_str()) {
+            if !label.contains(host) && host.split('.').next() != Some(label.as_str()) {
                 text += &format!(" ({label})");
             }
         }
