@@ -83,7 +83,7 @@ fn a_password_stays_on_tls_and_is_asked_for_once() {
 
     advertise(&mut cluster, &plain);
     let report = user.run(&user.health(ROOT)).stdout;
-    lab::assert_contains(&report, "only a plain HTTP URL is known of m2");
+    lab::assert_contains(&report, "m2: only a plain HTTP URL");
     assert!(!report.contains("unhealthy"), "{report}");
     user.run(&user.health(&format!("top --sample 0s {ROOT}")));
     user.run(&user.replace(&format!("snapshot all.db {ROOT}")));

@@ -82,7 +82,7 @@ const PLAIN_HTTP: Rule = Rule {
     title: "the endpoint uses the wrong scheme",
     severity: Severity::Critical,
     rank: rank::INDEPENDENT,
-    condition: "TLS was used on a plain HTTP port, or the reverse; a warning if TLS was chosen, and a member \
+    condition: "TLS was used on a plain HTTP port, or the reverse; degraded if TLS was chosen, and a member \
                 has only a plain HTTP URL",
     authority: "TLS",
     meaning: "The scheme of the endpoint does not match the protocol of the port.",
@@ -180,7 +180,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let finding = FROM_CACHE.finding(Subject::Access, "no member reported the member list");
         findings.push(finding.with_evidence("cache", format!("member list saved at {when}")));
     }
-    findings.extend(without_tls(view));
+    findings.extend(view.members.iter().filter_map(without_tls));
     findings.extend(rejected_user(view));
     findings.extend(login_timeout(view));
     if let Some(error) = view.learner_only_error() {
@@ -197,24 +197,23 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(no_endpoint_connects(view));
 }
 
-/// Reports the members that were sent no request, because it would have left TLS.
-fn without_tls(view: &ClusterView<'_>) -> Option<Finding> {
-    let members = view.members.iter().filter(|it| {
-        matches!(&it.observed.status, Probe::Skipped { reason } if reason == ProbeError::WITHOUT_TLS)
-    });
-    let cause = "TLS was chosen, so no password or value may cross plain HTTP";
-    let mut finding = PLAIN_HTTP
-        .finding(Subject::Access, cause)
-        .with_title(format!("only a plain HTTP URL is known of {}", labels(members.clone())))
-        .with_severity(Severity::Warning)
-        .with_remedy(
-            "Add an `https://` URL of each to `--endpoints`, or to its `--advertise-client-urls`. To \
-             connect without TLS, add its `http://` URL to `--endpoints`.",
-        );
-    for member in members {
-        finding = finding.with_evidence(member.endpoint(), "not checked");
+/// Reports a member that was sent no request, because it would have left TLS.
+fn without_tls(member: &MemberView<'_>) -> Option<Finding> {
+    let status = &member.observed.status;
+    if !matches!(status, Probe::Skipped { reason } if reason == ProbeError::WITHOUT_TLS) {
+        return None;
     }
-    Some(finding).filter(|it| !it.evidence.is_empty())
+    let cause = "TLS was chosen, so no password or value may cross plain HTTP";
+    let finding = PLAIN_HTTP
+        .finding(member.subject(), cause)
+        .with_title("only a plain HTTP URL of the member is known")
+        .with_severity(Severity::Degraded)
+        .with_evidence(member.endpoint(), "not checked")
+        .with_remedy(
+            "Add its `https://` URL to `--endpoints`, or to its `--advertise-client-urls`. To connect \
+             without TLS, add its `http://` URL to `--endpoints`.",
+        );
+    Some(finding)
 }
 
 /// Reports a rejected user. If reads still confirm the quorum, only the status was denied: that is a warning.
