@@ -9,6 +9,7 @@
 mod bolt;
 mod bump;
 mod cases;
+mod claims;
 mod client;
 mod command;
 mod damage;

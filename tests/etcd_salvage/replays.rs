@@ -101,6 +101,7 @@ fn the_oldest_keys_stay_deleted_or_need_consent() {
         let (alone, _) = run(release, &[&db_of(&data)], &[]);
         assert_refused(&alone, "No complete tree");
         assert_refused(&alone, "is sound, and a salvage can bring back");
+        assert_refused(&alone, "of the result with \"may be a deleted key\"");
     }
 }
 

@@ -47,7 +47,7 @@ pub struct SalvageArgs {
     /// The snapshot to write, which must not exist
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Write the snapshot although keys or later writes may be missing, or deleted objects may return
+    /// Write the snapshot although keys or later writes may be missing, deleted objects may return, or the v2 store has keys
     #[arg(long)]
     accept_data_loss: bool,
     /// State that etcd's authentication was off, if a salvage cannot read that from the files
@@ -151,6 +151,9 @@ pub async fn run(args: &SalvageArgs, printer: Printer) -> Result<u8, ShownError>
         (None, true) => Err(ShownError::refused("no snapshot was written, because there is no etcd in PATH to replay the log")
             .with_hint(download)
             .with_hint("to write the snapshot without the writes in the log, add `--accept-data-loss`")),
+        (None, false) if !report.summary.loses_v3_data() => Err(ShownError::refused("no snapshot was written, because a snapshot cannot hold the keys of the v2 store").with_hint(
+            "they remain in these files, so keep the files. To write the snapshot without those keys, add `--accept-data-loss`",
+        )),
         (None, false) => Err(ShownError::refused("no snapshot was written, because it may lack data").with_hint(
             "add the directories of other members or a recent backup. To write it from these files, add `--accept-data-loss`",
         )),
@@ -193,11 +196,7 @@ async fn rebuild<'a>(
         let input = inputs.iter().find(|input| input.path() == path);
         input.map_or(path, LocalInput::name).to_owned()
     };
-    let omitted = summary
-        .omissions
-        .iter_mut()
-        .map(|omission| &mut omission.file);
-    for file in omitted.chain(&mut summary.assumed_backup) {
+    for file in summary.files_mut() {
         *file = name_of(Path::new(file.as_str())).display().to_string();
     }
     let mut report = Report {
@@ -340,6 +339,17 @@ fn format_report(report: &Report<'_>) -> String {
             "\nWrote {}, with a bumped and compacted revision. Keep the damaged files until the cluster works.",
             path.display()
         ));
+    }
+    for backup in &report.summary.unordered_backups {
+        if let Some(path) = report.snapshot {
+            let files = [backup.as_str(), &path.to_string_lossy()]
+                .map(quote)
+                .join(" ");
+            lines.push(format!(
+                "To compare it with {backup}:\n  $ {}",
+                Plugin::Health.line(&format!("diff {files}"))
+            ));
+        }
     }
     if let Some(restore) = &report.restore {
         lines.push(restore.text.clone());

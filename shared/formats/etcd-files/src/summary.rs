@@ -7,6 +7,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 
+use crate::contents::V2Keys;
 use crate::files::inspect_member;
 use crate::{
     DbError, DbReport, EntryPosition, FileFaultKind, FileSource, FilesReport, Identity,
@@ -23,6 +24,7 @@ pub struct MemberSummary {
     /// `None` if the database is missing, damaged or being written.
     pub recent_records: Option<RecentRecords>,
     pub log: Option<LogSummary>,
+    pub v2_keys: V2Keys,
     /// The faults outside the database that affect the member's next start, as sentences.
     pub problems: Vec<String>,
 }
@@ -84,6 +86,7 @@ impl MemberSummary {
             database: report.database.as_ref().map(DatabaseSummary::from),
             recent_records: recent_records(&snap_dir.join("db"), &report),
             log: report.wal.as_ref().map(log).transpose()?,
+            v2_keys: V2Keys::read(Some(snap_dir), Some(wal_dir)),
             problems: problems.map(|fault| fault.words.clone()).collect(),
         })
     }

@@ -5,7 +5,7 @@
 //! The v2 store has no file of its own. It is the content of the latest raft snapshot plus the WAL
 //! entries after it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use prost::Message;
@@ -136,6 +136,22 @@ pub(crate) fn members_in_snapshot(snapshot: &FileSource) -> Option<Vec<Member>> 
     Some(Store::read(snapshot)?.root.members().collect())
 }
 
+/// The paths of all keys and empty directories in a raft snapshot, including the hidden ones.
+pub(crate) fn paths_in_snapshot(snapshot: &FileSource) -> Option<BTreeSet<String>> {
+    let mut paths = BTreeSet::new();
+    let mut pending = vec![(String::new(), Store::read(snapshot)?.root)];
+    while let Some((path, node)) = pending.pop() {
+        let children = node.children.unwrap_or_default();
+        if children.is_empty() {
+            paths.insert(path);
+        } else {
+            let children = children.into_iter();
+            pending.extend(children.map(|(name, child)| (format!("{path}/{name}"), child)));
+        }
+    }
+    Some(paths)
+}
+
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 struct Node {
@@ -232,16 +248,34 @@ impl FullEntry {
         if self.kind == ENTRY_CONF_CHANGE {
             return ConfChange::decode(&*self.data).ok().map(Change::Membership);
         }
-        let mut request = Request::decode(&*self.data).ok()?;
-        // A v2 method is a word such as `PUT`. Other bytes are a v2 request nested in a v3 request.
-        if !request.method.first()?.is_ascii_uppercase() {
-            request = Request::decode(&*request.method).ok()?;
-        }
+        let request = self.v2_request()?;
         // Skip etcd 3.5's own writes of the cluster version and member attributes, which 3.6 can replay.
         let path = request.path;
         let is_attributes = path.starts_with(b"/0/members/") && path.ends_with(b"/attributes");
         let is_internal = request.method == b"PUT" && (path == b"/0/version" || is_attributes);
         (!is_internal).then_some(Change::ClientRequest)
+    }
+
+    fn v2_request(&self) -> Option<Request> {
+        let request = Request::decode(&*self.data).ok()?;
+        // A v2 method is a word such as `PUT`. Other bytes are a v2 request nested in a v3 request.
+        if request.method.first()?.is_ascii_uppercase() {
+            Some(request)
+        } else {
+            Request::decode(&*request.method).ok()
+        }
+    }
+
+    /// The path in the v2 store that the entry asks to create or change.
+    pub(crate) fn written_v2_path(&self) -> Option<String> {
+        let request = self.v2_request()?;
+        let path = String::from_utf8_lossy(&request.path);
+        match &request.method[..] {
+            b"PUT" => Some(path.into_owned()),
+            // etcd names the new key after the store's own index, for which that of the entry stands in.
+            b"POST" => Some(format!("{path}/{}", self.index)),
+            _ => None,
+        }
     }
 }
 

@@ -30,6 +30,8 @@ pub(crate) struct BaseRecord {
     pub key: KeyId,
     pub lease: LeaseId,
     pub origin: Origin,
+    /// Whether nothing would show damage to its name or value. A WAL entry has a checksum, but a page has none.
+    pub is_only_copy: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -114,11 +116,14 @@ impl BaseRecord {
             key,
             lease: put.lease,
             origin: Origin::Log { entry, write },
+            is_only_copy: false,
         }
     }
 
-    fn from_found(FoundRecord { record, .. }: FoundRecord<'_>) -> Self {
+    fn from_found(found: FoundRecord<'_>) -> Self {
+        let record = found.record;
         Self {
+            is_only_copy: !found.has_second_copy,
             revision: record.revision,
             key: record.key,
             lease: record.content.lease,
@@ -276,7 +281,8 @@ fn reason_to_review(found: FoundRecord<'_>, inputs: &BaseKeyInputs<'_>) -> Optio
     let is_value_unconfirmed = !found.is_confirmed() || found.replaces_damaged_copy;
     match found.dispute {
         Dispute::Value | Dispute::Key => Some(ReviewReason::Disputed),
-        _ if is_value_unconfirmed || may_be_deleted => Some(ReviewReason::Unlinked),
+        _ if may_be_deleted => Some(ReviewReason::PossiblyDeleted),
+        _ if is_value_unconfirmed => Some(ReviewReason::Unlinked),
         Dispute::UnlikelyValue => Some(ReviewReason::OtherCopy),
         Dispute::None => found
             .has_unconfirmed_flaw

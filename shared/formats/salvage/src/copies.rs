@@ -68,6 +68,8 @@ pub(crate) struct FoundRecord<'a> {
     pub replaces_damaged_copy: bool,
     /// Whether the value has an unexplained [`Flaw`], and neither the WAL nor a copy at another offset confirms it.
     pub has_unconfirmed_flaw: bool,
+    /// Whether the WAL or another member's file or a backup has the same record.
+    pub has_second_copy: bool,
     pub dispute: Dispute,
     /// The best intact copy with another value, if `record` is damaged or disputed.
     pub alternative: Option<&'a Record>,
@@ -116,6 +118,8 @@ struct Variant<'a> {
     /// Whether the copies lie at several offsets. Members can have the same layout and lose the
     /// same page, so copies at one offset can be wrong in the same way.
     has_several_offsets: bool,
+    /// Copies in one member's files do not count, because bbolt carries damage over when it rewrites a page.
+    has_several_origins: bool,
     copy_count: usize,
 }
 
@@ -156,6 +160,8 @@ impl<'a> Variant<'a> {
             },
             votes: members.clone().enumerate().filter(is_first_vote).count(),
             has_several_offsets,
+            has_several_origins: (copies.iter().map(database))
+                .any(|db| db.origin != database(&copies[0]).origin),
             copy_count: copies.len(),
         }
     }
@@ -316,6 +322,7 @@ fn choose_variant<'a>(variants: &[Variant<'a>]) -> Option<FoundRecord<'a>> {
         has_unconfirmed_flaw: best.record.flaw >= Flaw::Possible
             && !best.is_logged
             && !best.has_several_offsets,
+        has_second_copy: best.is_logged || best.has_several_origins,
         dispute,
         alternative: alternative.map(|variant| variant.record),
         compaction_sign: CompactionSign::None,

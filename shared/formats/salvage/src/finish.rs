@@ -215,6 +215,14 @@ impl Salvage {
         for (record_revision, key) in written {
             exists_by_key.extend(key.map(|key| (key, !record_revision.is_tombstone)));
         }
+        // The log is the second copy of whatever the replay has written.
+        let unchanged = self
+            .plan
+            .keys
+            .records
+            .iter()
+            .filter(|it| !exists_by_key.contains_key(&it.key));
+        let only_copies = unchanged.filter(|it| it.is_only_copy).count() as u64;
         for (key, exists) in exists_by_key {
             let count_change = i64::from(exists) - i64::from(in_base.contains(&key));
             tally.add(self.inputs.keys.name(key), count_change);
@@ -238,6 +246,7 @@ impl Salvage {
             omissions,
             verified_records: (expected_records.count() - differing.len()) as u64,
             differing_records: differing.len() as u64,
+            keys_without_second_copy: Some(only_copies),
             resources: tally.into_resources(),
             ..planned
         }

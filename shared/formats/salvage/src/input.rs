@@ -7,6 +7,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
+use etcd_files::contents::V2Keys;
 use etcd_files::format::{
     DEFAULT_PAGE_BYTES, find_files, snapshot_database_index, sorted_file_names,
 };
@@ -43,6 +44,8 @@ pub(crate) struct Inputs {
     pub raft_snapshots: Vec<(PathBuf, u64)>,
     /// The members that wrote the WALs.
     pub log_member_ids: Vec<u64>,
+    /// One for each directory.
+    pub v2_stores: Vec<V2Keys>,
     pub keys: KeyInterner,
 }
 
@@ -123,6 +126,10 @@ impl Inputs {
                 let report = check_file(&path, CheckOptions::for_this_machine(), progress)?;
                 self.add_database(&path, &report, kind, origin, memory, progress)?;
             }
+        }
+        if path.is_dir() {
+            let (snap_dir, wal_dir) = (files.snap_dir.as_deref(), files.wal_dir.as_deref());
+            self.v2_stores.push(V2Keys::read(snap_dir, wal_dir));
         }
         // A raft snapshot is named `TERM-INDEX.snap` in hex, so its index survives a loss of its content.
         let snapshots = report.raft_snapshots.iter().filter_map(|snapshot| {

@@ -90,6 +90,17 @@ impl Salvage {
         (newest.verified.highest_revision > revision).then_some(newest.path.as_path())
     }
 
+    /// The sound backups with a lower revision than `revision`, if no WAL shows that they are older.
+    pub(crate) fn unordered_backups(&self, revision: i64) -> Vec<String> {
+        let unordered = self.inputs.databases.iter().filter(|db| {
+            db.is_backup()
+                && db.is_sound
+                && self.inputs.logs.is_empty()
+                && db.verified.highest_revision < revision
+        });
+        unordered.map(|db| db.path.display().to_string()).collect()
+    }
+
     /// Returns how many logged writes a result at `revision` may lack, and the files that show a
     /// loss. Each file gets one reason, so a later check overwrites an earlier one.
     pub(crate) fn omissions(&self, revision: i64) -> (u64, Vec<Omission>) {

@@ -32,6 +32,7 @@ pub(crate) enum ReviewReason {
     OtherCopy,
     ForeignPage,
     Unlinked,
+    PossiblyDeleted,
     Disputed,
     Damaged,
     Withheld,
@@ -52,6 +53,9 @@ impl ReviewReason {
             }
             Self::Unlinked => {
                 "comes from an unlinked page or an old backup, and may be outdated, deleted or forged"
+            }
+            Self::PossiblyDeleted => {
+                "may be a deleted key, because its record is older than the last compaction and no current tree links it. It may also be outdated or forged"
             }
             Self::Disputed => "has copies that differ, and may be garbled",
             Self::Damaged => "has a damaged newest record, and may be outdated or missing",

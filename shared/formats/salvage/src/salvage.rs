@@ -12,6 +12,7 @@ use crate::input::Inputs;
 use crate::log::{Entry, Log};
 use crate::plan::{Plan, Planner};
 use crate::request::Request;
+use crate::review::ReviewReason;
 use crate::summary::{ResourceKeyCounts, SalvageCompleteness, Summary};
 use crate::version::MinorVersion;
 
@@ -20,6 +21,7 @@ use crate::version::MinorVersion;
 const OLDEST_ETCD: MinorVersion = MinorVersion(3, 4);
 /// The first release that logs a password as its hash.
 pub const FIRST_VERSION_WITH_PASSWORD_HASHES: MinorVersion = MinorVersion(3, 5);
+const FIRST_VERSION_WITHOUT_V2_API: MinorVersion = MinorVersion(3, 6);
 
 /// Whether an etcd is available to replay the WAL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,7 +66,7 @@ impl Salvage {
         };
         let planned = salvage.make_plan();
         if options.replay == Replay::Impossible
-            && (planned.is_err() || salvage.summary().loses_data())
+            && (planned.is_err() || salvage.summary().loses_v3_data())
         {
             // Plan again as if etcd were available, only to tell the user whether it would help.
             let plan = std::mem::take(&mut salvage.plan);
@@ -224,6 +226,12 @@ impl Salvage {
         let missing_revisions = (self.highest_revision() - max_result_revision).max(0);
         let backup = self.plan.assumed_backup;
         let backup = backup.map(|position| &self.inputs.databases[position].path);
+        let (doubts, base_records) = (
+            self.plan.keys.doubts.values(),
+            self.plan.keys.records.iter(),
+        );
+        let stores = &self.inputs.v2_stores;
+        let may_have_v2_api = self.cluster_version() < Some(FIRST_VERSION_WITHOUT_V2_API);
         Summary {
             // An intact tree can link a value with a stale page, of which another copy is the only sign.
             case: match self.plan.is_complete && self.plan.keys.doubts.is_empty() {
@@ -242,6 +250,15 @@ impl Salvage {
             verified_records: 0,
             differing_records: 0,
             keys_to_review: self.plan.keys.doubts.len() as u64,
+            possibly_deleted_keys: doubts
+                .filter(|it| **it == ReviewReason::PossiblyDeleted)
+                .count() as u64,
+            keys_without_second_copy: Some(base_records.filter(|it| it.is_only_copy).count() as u64),
+            unordered_backups: self.unordered_backups(max_result_revision),
+            v2_keys: stores.iter().map(|it| it.count).max().unwrap_or(0),
+            is_v2_store_unread: may_have_v2_api
+                && !stores.is_empty()
+                && !stores.iter().any(|it| it.is_whole),
             resources: self.count_base_keys().into_resources(),
         }
     }

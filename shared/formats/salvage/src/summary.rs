@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use base::human::pluralize;
 use base::table::{Align, draw};
+use etcd_files::Comparison;
 use etcd_files::format::resource_of;
 use serde::{Deserialize, Serialize};
 
@@ -44,6 +45,21 @@ pub struct Summary {
     /// none.
     pub differing_records: u64,
     pub keys_to_review: u64,
+    /// The keys to review that may have been deleted before the last compaction.
+    #[serde(default)]
+    pub possibly_deleted_keys: u64,
+    /// The keys that neither the log nor a second file confirms. `None` in a record that predates this count.
+    #[serde(default)]
+    pub keys_without_second_copy: Option<u64>,
+    /// The backups with a lower revision, of which nothing shows that they are older than the result.
+    #[serde(default)]
+    pub unordered_backups: Vec<String>,
+    /// The most keys in the v2 store, which the result does not contain.
+    #[serde(default)]
+    pub v2_keys: u64,
+    /// Whether no member's v2 store could be read in full.
+    #[serde(default)]
+    pub is_v2_store_unread: bool,
     /// The records that were written to a separate file instead of the database.
     #[serde(default)]
     pub unconfirmed_records: u64,
@@ -79,26 +95,59 @@ pub struct ResourceKeys {
 impl Summary {
     /// Whether the result needs `--accept-data-loss`.
     pub fn loses_data(&self) -> bool {
+        self.loses_v3_data() || self.v2_keys > 0
+    }
+
+    /// Whether it loses anything that more files or a replay could supply.
+    pub fn loses_v3_data(&self) -> bool {
         self.case == SalvageCompleteness::Incomplete
             || self.missing_revisions > 0
             || !self.omissions.is_empty()
+    }
+
+    /// The files that the summary names, so that a caller can replace the paths of temporary copies.
+    pub fn files_mut(&mut self) -> impl Iterator<Item = &mut String> {
+        let omitted = self.omissions.iter_mut().map(|it| &mut it.file);
+        omitted
+            .chain(&mut self.assumed_backup)
+            .chain(&mut self.unordered_backups)
+    }
+
+    /// Compares the keys with their second copies. Those that differ are among the keys to review.
+    fn compare_with_second_copies(&self) -> Comparison {
+        match self.keys_without_second_copy {
+            Some(0) if self.keys_to_review == 0 => Comparison::Agrees,
+            Some(0) => Comparison::Differs(()),
+            Some(count) => Comparison::not_compared(format!(
+                "neither the log nor another file has a second copy of {}{}",
+                if self.is_final { "" } else { "up to " },
+                pluralize(count, "key")
+            )),
+            None => Comparison::not_compared("the keys without a second copy were not counted"),
+        }
     }
 
     /// Describes how complete the result is and what follows from that, in full sentences.
     pub fn claims(&self) -> Vec<String> {
         let (revision, writes) = (self.revision, pluralize(self.replayed_writes, "write"));
         let at_risk = "Keys may be missing or outdated, and deleted objects may return.";
+        let copies = self.compare_with_second_copies();
+        let is_v2_store_empty = self.v2_keys == 0 && !self.is_v2_store_unread;
         let mut claims = vec![match self.case {
-            SalvageCompleteness::Complete if self.loses_data() => format!(
-                "The result lacks later writes. Its keys are confirmed only as of revision {revision}."
+            SalvageCompleteness::Complete if self.loses_v3_data() => format!(
+                "The result lacks later writes. Its tree is complete only as of revision {revision}."
             ),
             SalvageCompleteness::Incomplete if self.assumed_backup.is_some() => format!(
                 "The log begins with a restore, and no file proves that {} is the backup that was restored. If it is another one, or if that restore bumped the revision, keys may be missing or outdated.",
                 self.assumed_backup.as_deref().unwrap_or_default()
             ),
-            SalvageCompleteness::Complete if self.is_final => format!(
-                "A complete tree was found. No key is missing, outdated or resurrected as of revision {revision}."
-            ),
+            SalvageCompleteness::Complete
+                if self.is_final && copies == Comparison::Agrees && is_v2_store_empty =>
+            {
+                format!(
+                    "A complete tree was found. No key is missing, outdated or resurrected as of revision {revision}."
+                )
+            }
             SalvageCompleteness::Complete => {
                 format!("A complete tree was found. It is at revision {revision}.")
             }
@@ -110,6 +159,17 @@ impl Summary {
                 format!("No complete tree was confirmed. {at_risk}")
             }
         }];
+        if let Comparison::NotCompared(reason) = copies {
+            claims.push(format!(
+                "A changed name or value could go unnoticed, because {reason}."
+            ));
+        }
+        if self.possibly_deleted_keys > 0 {
+            let keys = pluralize(self.possibly_deleted_keys, "key");
+            claims.push(format!(
+                "The review file marks {keys} of the result with \"may be a deleted key\"."
+            ));
+        }
         if !self.is_final {
             claims.push(format!("etcd will replay {writes} from the log, and the result will be compared with the pages."));
         } else if self.replayed_writes > 0 {
@@ -125,6 +185,20 @@ impl Summary {
         });
         for Omission { file, reason } in &self.omissions {
             claims.push(format!("{file} {reason}."));
+        }
+        for backup in &self.unordered_backups {
+            claims.push(format!("{backup} was not offered, because it has a lower revision. Without a log, nothing shows that it is older, so compare it with the result."));
+        }
+        if self.v2_keys > 0 {
+            let keys = pluralize(self.v2_keys, "key");
+            claims.push(format!(
+                "The result lacks the v2 store, which has up to {keys}."
+            ));
+        } else if self.is_v2_store_unread {
+            claims.push(
+                "The result lacks the v2 store, and it is unknown whether that had keys."
+                    .to_owned(),
+            );
         }
         claims
     }

@@ -132,13 +132,18 @@ impl Recovery {
         })
     }
 
-    /// Names each omitted file by its member, because the path of a temporary copy means nothing to the user.
+    /// Names each file by its member, because the path of a temporary copy means nothing to the user.
     fn with_member_names(&self, mut summary: Summary) -> Summary {
-        for omission in &mut summary.omissions {
+        for name in summary.files_mut() {
             for member in &self.members {
-                if let Ok(file) = Path::new(&omission.file).strip_prefix(&member.files.directory) {
-                    omission.file = format!("member/{} of {}", file.display(), member.name());
+                if let Ok(file) = Path::new(&name).strip_prefix(&member.files.directory) {
+                    *name = format!("member/{} of {}", file.display(), member.name());
                 }
+            }
+            if let Some(given) = &self.record.choices.snapshot
+                && Path::new(&name) == self.unpacked_snapshot()
+            {
+                *name = given.display().to_string();
             }
         }
         summary
