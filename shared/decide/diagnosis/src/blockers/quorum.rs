@@ -58,8 +58,14 @@ impl ClusterView<'_> {
     }
 
     pub fn recover_command_with(&self, options: &str) -> Command {
+        // `recover` replaces the data of a working cluster without that flag only if it is visibly split.
+        let overwrites = options.starts_with(" --source ")
+            && crate::view::has_quorum(self.observation)
+            && self.histories().len() < 2
+            && !self.has_diverged();
+        let consent = if overwrites { " --overwrite" } else { "" };
         self.allowing_compose(Command::consent(
-            &format!("recover{options}"),
+            &format!("recover{options}{consent}"),
             &self.direct_access(),
         ))
     }

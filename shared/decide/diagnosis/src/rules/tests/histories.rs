@@ -192,7 +192,7 @@ fn a_member_that_was_restored_with_another_token_is_recognized_by_its_log() {
     set_log(member, &[&line, &line]);
     let choices = choices(&findings(observation)[0].remedy);
     assert!(choices[0].starts_with("node etcd-n2: any writes"));
-    assert!(choices[1].starts_with("recover --source etcd-n2: any writes"));
+    assert!(choices[1].starts_with("recover --source etcd-n2 --overwrite: any writes"));
 }
 
 #[test]
