@@ -11,9 +11,12 @@ pub fn flags(refusals: &[RefusalId]) -> Vec<Arg> {
     let flag = |id: &RefusalId| {
         let flag = Arg::new(id.as_str()).long(id.override_flag()?.strip_prefix("--")?);
         let flag = flag.action(ArgAction::SetTrue).help(help(*id)?);
-        // `node` and `resume` share the full list, but only a resumed `defrag` or `restart` can use these.
+        // `node` and `resume` share the full list, but only a resumed `defrag`, `restart` or `recover` can use these.
         let flag = flag.hide(
-            matches!(id, NoMemory | NoSnapshot | StartUnchecked) && refusals == RefusalId::ALL,
+            matches!(
+                id,
+                NoMemory | NoSnapshot | StartUnchecked | BackupDoesNotFit
+            ) && refusals == RefusalId::ALL,
         );
         Some(flag.help_heading("Overrides (each for exactly one refusal)"))
     };
@@ -27,7 +30,8 @@ fn help(id: RefusalId) -> Option<&'static str> {
         ProcessPaused => "Replace a member whose process is only paused",
         MoreDataThanHere => "Set the member's data aside although it may hold writes that the cluster lacks, whether it runs or not",
         NotTheMember => "Set the member's data aside although it belongs to a cluster of other machines",
-        WouldFail => "Continue although the member fails for a reason that new data does not fix",
+        WouldFail => "Continue although the member fails for a reason that new data does not fix, or a backup does not fit the cluster's settings",
+        BackupDoesNotFit => "Restore a backup although the API servers cannot decrypt its values",
         ImageVersionUnknown => "Continue although the image's etcd version could not be read",
         HashUnknown => "Continue although the survivors' data could not be compared",
         VoterBesideOne => "Add a learner beside a single voter although this version of etcd may not store its promotion everywhere",

@@ -34,6 +34,7 @@ Examples:
 /// The refusals that the user can override with a flag.
 const OVERRIDES: &[RefusalId] = &[
     RefusalId::WouldFail,
+    RefusalId::BackupDoesNotFit,
     RefusalId::ImageVersionUnknown,
     RefusalId::HashUnknown,
     RefusalId::UnsafeRemoval,
@@ -69,7 +70,7 @@ pub struct RecoverArgs {
     /// State that etcd's authentication was off, if a salvage cannot read that from the files
     #[arg(long)]
     pub auth_was_off: bool,
-    /// Continue although a member has newer data than the source, or a salvage is incomplete
+    /// Continue although a member has newer data than the source, the v2 store has keys, or a salvage is incomplete
     #[arg(long)]
     pub accept_data_loss: bool,
     /// Give up the data of a cluster that still works

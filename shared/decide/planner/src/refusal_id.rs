@@ -291,9 +291,9 @@ refusals! {
     NoRestoreTool "no-restore-tool":
         "the node has no suitable etcd or etcdutl binary",
         "The recovery would fail after it has stopped the members. Without a revision bump, clients would keep stale caches.";
-    BackupDoesNotFit "backup-does-not-fit":
+    BackupDoesNotFit "backup-does-not-fit" override "--even-if-undecryptable":
         "the cluster could not use the backup",
-        "Its API servers would fail after the restore, or etcd would reject writes. A wrong token of RKE2 or k3s cannot be overridden.";
+        "Its API servers would fail after the restore, or etcd would reject writes. Values that cannot be decrypted need `--even-if-undecryptable`, and other faults `--even-if-would-fail`. A wrong token of RKE2 or k3s cannot be overridden.";
     NoAccess "no-access":
         "the member's node cannot be reached with the given access",
         "A replacement stops etcd and moves its data, which needs ssh, a Docker engine or a helper pod.";

@@ -24,11 +24,11 @@ pub(crate) fn check_tokens(checks: &[Check], next: &str) -> Result<(), Failure> 
     let refusals = faults.filter_map(|check| {
         let sentence = format!("on {}, {}", check.nodes.join(", "), check.detail);
         let remedy = format!("{} {next}", check.remedy.as_ref()?);
-        Some(Refusal::new(
-            RefusalId::BackupDoesNotFit,
-            base::terminal::printable(&sentence),
-            remedy,
-        ))
+        let sentence = base::terminal::printable(&sentence);
+        Some(Refusal {
+            override_flag: None,
+            ..Refusal::new(RefusalId::BackupDoesNotFit, sentence, remedy)
+        })
     });
     Failure::check_refusals(refusals.collect())
 }

@@ -156,7 +156,12 @@ impl Recovery {
 
     /// Refuses nodes that cannot be changed safely. `check_members_can_start` handles `WouldFail`.
     pub(crate) fn check_nodes(&self) -> Result<(), Failure> {
-        let mut refusals = Vec::from_iter(self.members.iter().filter_map(|m| m.refusal.clone()));
+        // A node that could not be opened has no obstacle that a flag could lift.
+        let unopened = self.members.iter().filter_map(|m| m.refusal.clone());
+        let mut refusals = Vec::from_iter(unopened.map(|refusal| Refusal {
+            override_flag: None,
+            ..refusal
+        }));
         for (_, node) in self.reached_nodes() {
             let (view, place) = (&node.view, &node.view.place);
             let obstacles = view
@@ -224,7 +229,7 @@ impl Recovery {
         let members = self.members.iter().zip(&evidence.candidates);
         let moved = members.filter(|(member, candidate)| rejoins(member) && candidate.has_moved);
         let refusals: Vec<_> = moved.filter_map(|(member, _)| refusal(member)).collect();
-        Failure::check_refusals(refusals)
+        Failure::check_refusals(self.context.options.mark_overridden(refusals))
     }
 
     /// Refuses if a rejoining member's node has no room for the new data beside the old.

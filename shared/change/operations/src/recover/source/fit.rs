@@ -8,7 +8,7 @@ use cluster::control_plane::EtcdNode;
 use db_report::BackupFacts;
 use engine::Failure;
 use planner::{Refusal, RefusalId};
-use recovery::fit::TokenUse;
+use recovery::fit::{Aspect, Check, TokenUse};
 use std::sync::Arc;
 
 use super::plan::Plan;
@@ -65,44 +65,24 @@ impl Recovery {
         }
         // A log that is replayed on the backup may have encrypted its values again since.
         if self.record.choices.source.is_none() && !self.record.choices.salvage {
-            for check in &plan.fit {
-                let sentence = format!(
-                    "the API server on {} could not read this backup: {}",
-                    check.nodes.join(", "),
-                    check.detail
-                );
-                // The plan lists every check, so one refusal for each remedy is enough.
-                if let Some(remedy) = &check.remedy
-                    && !problems.iter().any(|(_, known)| known == remedy)
-                {
-                    problems.push((sentence, remedy.clone()));
-                }
-            }
+            problems = unreadable(&plan.fit);
         }
         if self.record.choices.from_other_cluster {
             if profile.is_none() && !servers.found.is_empty() {
-                problems.push((
-                    "this etcd serves Kubernetes, but the backup has no Kubernetes cluster"
-                        .to_owned(),
-                    "Check the file and the access flags.".to_owned(),
+                problems.push(unfit(
+                    "this etcd serves Kubernetes, but the backup has no Kubernetes cluster",
+                    "Check the file and the access flags.",
                 ));
             }
-            problems.extend(self.etcd_problem());
+            let problem = self.etcd_problem();
+            problems.extend(problem.map(|(sentence, remedy)| unfit(&sentence, &remedy)));
         }
-        let refusals = problems.into_iter().map(|(sentence, remedy)| Refusal {
-            override_flag: RefusalId::WouldFail.override_flag().map(str::to_owned),
-            ..Refusal::new(
-                RefusalId::BackupDoesNotFit,
-                base::terminal::printable(&sentence),
-                remedy,
-            )
-        });
-        if self.context.options.overrides(RefusalId::WouldFail) {
-            refusals.for_each(|it| self.context.warn(&it.sentence));
-            return Ok(());
-        }
-        let refusals = Vec::from_iter(refusals);
-        if !refusals.is_empty() {
+        let refusals = self.context.options.mark_overridden(problems);
+        if refusals.iter().all(|it| it.overridden) {
+            for refusal in &refusals {
+                self.context.warn(&refusal.sentence);
+            }
+        } else {
             // What the restore would give up only matters once it can run.
             plan.differences = Default::default();
         }
@@ -133,5 +113,64 @@ impl Recovery {
             refusal.remedy
         );
         Some((sentence.to_owned(), remedy))
+    }
+}
+
+/// A fault that can be corrected after the restore, so `--even-if-would-fail` accepts it.
+fn unfit(sentence: &str, remedy: &str) -> Refusal {
+    let sentence = base::terminal::printable(sentence);
+    Refusal {
+        override_flag: RefusalId::WouldFail.override_flag().map(str::to_owned),
+        ..Refusal::new(RefusalId::BackupDoesNotFit, sentence, remedy)
+    }
+}
+
+fn unreadable(checks: &[Check]) -> Vec<Refusal> {
+    let mut refusals: Vec<Refusal> = Vec::new();
+    for check in checks {
+        // The plan lists every check, so one refusal for each remedy is enough.
+        if let Some(remedy) = &check.remedy
+            && !refusals.iter().any(|known| known.remedy == *remedy)
+        {
+            let (nodes, detail) = (check.nodes.join(", "), &check.detail);
+            let sentence =
+                format!("the API server on {nodes} could not read this backup: {detail}");
+            let mut refusal = unfit(&sentence, remedy);
+            // Without the key, the values are lost for good, which needs a consent of its own.
+            if check.aspect == Aspect::Encryption {
+                refusal.override_flag = refusal.id.override_flag().map(str::to_owned);
+            }
+            refusals.push(refusal);
+        }
+    }
+    refusals
+}
+
+#[cfg(test)]
+mod tests {
+    use recovery::fit::Outcome;
+
+    use super::*;
+
+    #[test]
+    fn each_fault_of_a_backup_is_lifted_only_by_the_flag_that_it_offers() {
+        let fault = |aspect: Aspect| Check {
+            remedy: Some(aspect.label().to_owned()),
+            ..aspect.check(Outcome::Unreadable, "")
+        };
+        let refusals = unreadable(&[Aspect::Version, Aspect::Encryption].map(fault));
+        for (given, expected) in [
+            (RefusalId::WouldFail, [true, false]),
+            (RefusalId::BackupDoesNotFit, [false, true]),
+        ] {
+            let mut options = engine::Options::default();
+            options.choices.overridden.push(given);
+            let marked = options.mark_overridden(refusals.clone());
+            assert!(marked.iter().map(|it| it.overridden).eq(expected));
+        }
+        let Err(Failure::Refused(token)) = check_tokens(&[fault(Aspect::ServerToken)], "") else {
+            panic!("a wrong token was accepted");
+        };
+        assert_eq!(token[0].override_flag, None);
     }
 }
