@@ -139,6 +139,29 @@ fn users_that_log_in_with_certificates() {
     assert!(!outsider.try_it());
 }
 
+#[test]
+fn keys_of_the_v2_store_need_consent() {
+    let (lab, user) = cluster("recover-v2");
+    restart_with(&lab, "ETCD_ENABLE_V2=true", "true");
+    damage(&lab, &[1, 2]);
+    user.expect(&RECOVER, 0, NO_LOSS);
+
+    let mut curl = lab::Run::new("curl").args(["-sSf", "--noproxy", "*", "-XPUT", "-dvalue=x"]);
+    for (flag, file) in ["--cacert", "--cert", "--key"]
+        .into_iter()
+        .zip(lab.client_files())
+    {
+        curl = curl.arg(flag).arg(file);
+    }
+    let url = format!("{}/v2/keys/config", lab.node(0).client_url());
+    curl.arg(url).attempt().unwrap();
+    damage(&lab, &[1, 2]);
+    user.expect(&RECOVER, 3, "v2 store, which has up to 1 key");
+    let accepting = [&RECOVER[..], &["--accept-data-loss"]].concat();
+    let report = user.expect(&accepting, 0, "v2 store: not kept");
+    assert!(!report.text().contains(NO_LOSS), "{report:?}");
+}
+
 /// The writers use etcd's JSON gateway, which takes no user from a certificate.
 fn put_keys(lab: &ServiceLab) -> Keys {
     let keys = Keys::from_iter((0..5).map(|number| format!("/writer/{number}")));
@@ -210,10 +233,12 @@ fn a_node_that_has_data_but_no_service_is_not_destroyed() {
         "--destroyed=n3",
         "--accept-data-loss",
     ];
-    user.expect(&recover, 2, r#"has etcd's data in "/var/lib/etcd/member""#);
+    user.expect(&recover, 2, "responds, so it is not destroyed");
     for node in [1, 2] {
-        lab.shell(node, "cd /var/lib/etcd; mv member outdated")
+        lab.shell(node, "mv /var/lib/etcd/member /var/tmp/elsewhere")
             .unwrap();
     }
-    user.expect(&recover, 4, "destroyed");
+    user.expect(&recover, 2, "responds, so it is not destroyed");
+    let refused = user.expect(&recover[..2], 3, "no etcd was found on n2, n3");
+    assert!(!refused.stderr.contains("--destroyed"), "{refused:?}");
 }

@@ -125,7 +125,6 @@ impl Survey<'_> {
                 candidate.problems.push(problem.to_owned());
             }
         }
-        self.note_uncompared_databases(&mut candidates);
         candidates
     }
 
@@ -207,12 +206,15 @@ impl Survey<'_> {
         let ends_forced = |at: &usize| changes(&self.members[*at]).last().is_some_and(is_forced);
         let has_forced_ending = suspects.forced.iter().any(ends_forced);
         let databases_disagree = self.databases_disagree(&candidates, membership);
+        let uncompared = self.judge_records(&mut candidates);
         let may_be_split = !different.is_empty() || !suspects.unverified.is_empty();
         // If the history or the data is in doubt, a start could overwrite good data, or serve wrong data.
         let is_history_in_doubt = may_be_split || may_have_second_cluster || has_forced_ending;
         for candidate in &mut candidates {
-            candidate.is_intact =
-                candidate.has_sound_files && !is_history_in_doubt && !databases_disagree;
+            candidate.is_intact = candidate.has_sound_files
+                && candidate.records_agree
+                && !is_history_in_doubt
+                && !databases_disagree;
         }
 
         Evidence {
@@ -224,19 +226,25 @@ impl Survey<'_> {
                 && !may_have_second_cluster
                 && !membership.half_of_voters_may_lack_a_write(),
             was_forced: self.members.iter().any(|it| changes(it).any(is_forced)),
-            uncertainty: self.uncertainty(&different, suspects),
+            uncertainty: self.uncertainty(&different, &uncompared, suspects),
             revision_before_stop: self.revision_before_stop,
             snapshot: self.snapshot.as_ref().map(|snapshot| snapshot.state),
             salvage: self.salvage.clone(),
             requested_source: self.requested_source,
             may_overwrite: false,
             is_from_other_cluster: false,
+            v2_stores: Vec::new(),
             items: Vec::new(),
         }
     }
 
     /// Returns the first reason why a loss of writes cannot be ruled out.
-    fn uncertainty(&self, different: &[usize], suspects: &Suspects) -> Option<Uncertainty> {
+    fn uncertainty(
+        &self,
+        different: &[usize],
+        uncompared: &[usize],
+        suspects: &Suspects,
+    ) -> Option<Uncertainty> {
         let if_any = |kind: fn(Vec<String>) -> Uncertainty, members: &[usize]| {
             let names = members.iter().map(|at| self.members[*at].name.clone());
             (!members.is_empty()).then(|| kind(names.collect()))
@@ -250,6 +258,7 @@ impl Survey<'_> {
             .or_else(|| unverified(&suspects.unverified_restores))
             .or_else(|| if_any(Uncertainty::VotedWithoutData, &suspects.wiped_voters))
             .or_else(|| if_any(Uncertainty::NoFsync, &without_fsync))
+            .or_else(|| unverified(uncompared))
     }
 
     /// Returns the `Same` members whose WAL has forked from the reference's: the two WALs end in different

@@ -4,7 +4,8 @@
 //!
 //! The *source* is the data that would be restored. A *salvage* rebuilds it from damaged files. A *history*
 //! is what one uninterrupted cluster wrote. A member's files are *sound* if etcd can start from them and they
-//! hold every entry that it acknowledged. It is *intact* if, in addition, nothing suggests a split cluster.
+//! hold every entry that it acknowledged. It is *intact* if, in addition, its records agree with the other
+//! members' and nothing suggests a split cluster.
 
 use std::collections::BTreeSet;
 
@@ -134,8 +135,12 @@ impl Evidence {
         });
         if running.len() >= quorum && !self.is_split() {
             let names = running.join(", ");
-            let sentence =
-                format!("enough members for a quorum are running with intact data: {names}");
+            let mut uncompared = self.voters().filter(|it| !it.records_agree);
+            let data = match uncompared.any(|it| running.contains(&it.name)) {
+                true => ", but their records were not compared",
+                false => " with intact data",
+            };
+            let sentence = format!("enough members for a quorum are running{data}: {names}");
             let remedy = "check the network and the certificates, both between the members and from this machine";
             return Some(Refusal::new(RefusalId::MembersIntact, sentence, remedy));
         }

@@ -45,7 +45,10 @@ pub struct Candidate {
     /// Whether etcd can start from the files, and they hold every entry that the member acknowledged.
     #[serde(skip)]
     pub has_sound_files: bool,
-    /// Whether a start is also safe: the files are sound, and nothing suggests that the cluster has split.
+    /// Whether a comparison has found its records in every other usable database of the reference's history.
+    #[serde(skip)]
+    pub records_agree: bool,
+    /// Whether a start is also safe: the files are sound, the records agree, and nothing suggests a split cluster.
     pub is_intact: bool,
     pub problems: Vec<String>,
 

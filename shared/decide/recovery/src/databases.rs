@@ -78,38 +78,75 @@ impl Survey<'_> {
     }
 
     fn have_conflicting_records(&self, a: usize, b: usize) -> bool {
-        self.compare_records(a, b) == Some(Comparison::Differs(()))
+        self.compare_records(a, b) == Comparison::Differs(())
     }
 
-    fn compare_records(&self, a: usize, b: usize) -> Option<Comparison> {
-        Some(self.trusted_records(a)?.compare(self.trusted_records(b)?))
-    }
-
-    /// Says for each pair of databases of one history if their older records could not be compared.
-    pub(super) fn note_uncompared_databases(&self, candidates: &mut [Candidate]) {
-        let compared = self.member_indexes_where(|at, _| candidates[at].history == Lineage::Same);
-        for &at in &compared {
-            let mut names = Vec::new();
-            for &other in compared.iter().filter(|other| **other < at) {
-                if let Some(Comparison::NotCompared(_)) = self.compare_records(at, other) {
-                    names.push(self.members[other].name.as_str());
-                }
-            }
-            if !names.is_empty() {
-                candidates[at].problems.push(format!(
-                    "its older records were not compared with those of {}, because the databases were compacted at different revisions or are too far apart",
-                    names.join(", ")
-                ));
-            }
+    fn compare_records(&self, a: usize, b: usize) -> Comparison {
+        if self.has_corrupt_alarm(a) || self.has_corrupt_alarm(b) {
+            // A conflict with such a database says nothing about the other.
+            return Comparison::not_compared("a CORRUPT alarm names one of the databases");
+        }
+        let mut full = self.full_comparisons.iter();
+        if let Some((_, result)) = full.find(|(pair, _)| *pair == [a.min(b), a.max(b)]) {
+            return result.clone();
+        }
+        match (
+            self.members[a].recent_records,
+            self.members[b].recent_records,
+        ) {
+            (Some(ours), Some(theirs)) => ours.compare(theirs),
+            _ => Comparison::not_compared("a database is damaged or in use"),
         }
     }
 
-    /// Omits a database that a CORRUPT alarm names, because a conflict with it says nothing about the other.
-    fn trusted_records(&self, at: usize) -> Option<&RecentRecords> {
-        let member = &self.members[at];
+    fn has_corrupt_alarm(&self, at: usize) -> bool {
         let mut corrupt = self.sound_databases().flat_map(|it| &it.corrupt);
-        let is_corrupt = corrupt.any(|id| Some(*id) == member.wal_member_id());
-        member.recent_records.filter(|_| !is_corrupt)
+        corrupt.any(|id| Some(*id) == self.members[at].wal_member_id())
+    }
+
+    /// The members of the reference's history whose databases a start or a recovery would rely on.
+    fn members_to_compare(&self, candidates: &[Candidate]) -> Vec<usize> {
+        self.member_indexes_where(|at, member| {
+            let is_usable = member.can_start || member.sound_database().is_some();
+            is_usable && candidates[at].history == Lineage::Same && !self.has_corrupt_alarm(at)
+        })
+    }
+
+    /// The pairs of members that cannot be called intact until every record of their databases was compared.
+    pub fn uncompared_pairs(&self) -> Vec<[usize; 2]> {
+        let (members, mut pairs) = (
+            self.members_to_compare(&self.evidence().candidates),
+            Vec::new(),
+        );
+        for &b in &members {
+            for &a in members.iter().filter(|a| **a < b) {
+                if let Comparison::NotCompared(_) = self.compare_records(a, b) {
+                    pairs.push([a, b]);
+                }
+            }
+        }
+        pairs
+    }
+
+    /// Sets `records_agree`, and returns the members for which a comparison is missing.
+    pub(super) fn judge_records(&self, candidates: &mut [Candidate]) -> Vec<usize> {
+        let (members, mut uncompared) = (self.members_to_compare(candidates), Vec::new());
+        for &at in &members {
+            let others = members.iter().filter(|other| **other != at);
+            let results = others.map(|other| self.compare_records(at, *other));
+            match results.fold(Comparison::Agrees, Comparison::and) {
+                Comparison::Agrees => candidates[at].records_agree = true,
+                Comparison::Differs(()) => {}
+                Comparison::NotCompared(reason) => {
+                    let problem = format!(
+                        "its records were not compared with those of every other member, because {reason}"
+                    );
+                    candidates[at].problems.push(problem);
+                    uncompared.push(at);
+                }
+            }
+        }
+        uncompared
     }
 
     /// Whether the revisions, or the hashes that the running members reported, show that two databases differ.
@@ -248,22 +285,36 @@ mod tests {
     }
 
     #[test]
-    fn records_that_cannot_be_compared_are_reported() {
+    fn only_members_whose_records_were_compared_are_intact() {
         let log = log(false);
-        let records = |compact_revision: i64| -> RecentRecords {
+        let [ours, theirs] = [0, 5].map(|compact_revision| -> RecentRecords {
             let newest = serde_json::json!([{"revision": [9, 0], "checksum": 1}]);
             let fields = serde_json::json!({"newest": newest, "sum": 1, "compact_revision": compact_revision});
             serde_json::from_value(fields).unwrap()
+        });
+        let with_records = |records| MemberFacts {
+            recent_records: Some(records),
+            can_start: true,
+            ..member(&log, 16, 9)
         };
-        for (compact_revision, is_reported) in [(0, false), (5, true)] {
-            let (ours, theirs) = (records(0), records(compact_revision));
-            let mut survey = survey(member(&log, 16, 9), member(&log, 16, 9));
-            survey.members[0].recent_records = Some(&ours);
-            survey.members[1].recent_records = Some(&theirs);
+        let mut survey = survey(with_records(&ours), with_records(&theirs));
+        assert_eq!(survey.uncompared_pairs(), [[0, 1]]);
+        let evidence = survey.evidence();
+        assert!(
+            evidence
+                .candidates
+                .iter()
+                .all(|it| it.has_sound_files && !it.is_intact)
+        );
+        assert!(evidence.candidates[1].problems[0].contains("not compared"));
+        assert!(evidence.uncertainty.is_some() && !evidence.databases_disagree);
+
+        for (result, agrees) in [(Comparison::Agrees, true), (Comparison::Differs(()), false)] {
+            survey.full_comparisons = vec![([0, 1], result)];
+            assert!(survey.uncompared_pairs().is_empty());
             let evidence = survey.evidence();
-            let problems = evidence.candidates[1].problems.join(". ");
-            assert_eq!(problems.contains("not compared"), is_reported, "{problems}");
-            assert!(!evidence.databases_disagree);
+            assert!(evidence.candidates.iter().all(|it| it.is_intact == agrees));
+            assert_eq!(evidence.databases_disagree, !agrees);
         }
     }
 

@@ -8,6 +8,7 @@
 //! member. The members are *split* if their histories or databases differ. A *sound* file is undamaged, and a
 //! *complete* WAL has every entry that its member confirmed to a leader.
 
+use etcd_files::Comparison;
 use model::quorum_size;
 use model::releases::{INCONSISTENT_AFTER_CRASH, Releases, SINGLE_VOTER_ACKNOWLEDGES_EARLY};
 
@@ -45,6 +46,9 @@ pub struct Evidence {
     pub may_overwrite: bool,
     /// Whether the user has stated that the snapshot is from another cluster, whose revisions say nothing here.
     pub is_from_other_cluster: bool,
+    /// How the v2 store of each candidate compares with the empty one that a recovery leaves. A difference is a
+    /// number of keys.
+    pub v2_stores: Vec<Comparison<u64>>,
     /// What was compared with the source.
     pub(super) items: Vec<crate::gate::Item>,
 }
@@ -265,10 +269,27 @@ impl Evidence {
             Uncertainty::DatabasesDisagree
         } else if let Some(uncertainty) = self.uncertainty_of_replay(source) {
             uncertainty
+        } else if self.may_lose_v2_keys(source) {
+            Uncertainty::V2Store
         } else {
             return Loss::None;
         };
         Loss::Unknown { reason }
+    }
+
+    /// The most keys that any member's v2 store was found to have.
+    pub fn v2_keys(&self) -> Option<u64> {
+        let counts = self.v2_stores.iter().filter_map(|store| match store {
+            Comparison::Differs(keys) => Some(*keys),
+            Comparison::Agrees | Comparison::NotCompared(_) => None,
+        });
+        counts.max()
+    }
+
+    /// The replayed log has every write, so the store of its member stands for those that were not read.
+    fn may_lose_v2_keys(&self, source: Source) -> bool {
+        let newest = source.log.and_then(|at| self.v2_stores.get(at));
+        self.v2_keys().is_some() || matches!(newest, Some(Comparison::NotCompared(_)))
     }
 
     /// Why the replay of a complete WAL may still miss a write.

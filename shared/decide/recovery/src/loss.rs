@@ -38,6 +38,8 @@ pub enum Uncertainty {
     UnsafeRelease(Vec<String>),
     Salvaged,
     OtherCluster,
+    /// The v2 store has keys, or was not read in full.
+    V2Store,
 }
 
 impl fmt::Display for Loss {
@@ -71,6 +73,9 @@ impl fmt::Display for Uncertainty {
             Self::Salvaged => return f.write_str("the data was salvaged from damaged files"),
             Self::OtherCluster => {
                 return f.write_str("the other cluster may have accepted writes after this backup");
+            }
+            Self::V2Store => {
+                return f.write_str("a recovery does not keep the v2 store, which may have keys");
             }
             Self::Forced => {
                 return f.write_str("a member was started with --force-new-cluster");

@@ -6,7 +6,7 @@
 
 use std::net::IpAddr;
 
-use etcd_files::{Ending, RecentRecords, WalHistory};
+use etcd_files::{Comparison, Ending, RecentRecords, WalHistory};
 use model::url::hosts;
 use model::{ClusterId, ListedMember, MemberId, Version};
 
@@ -27,6 +27,8 @@ pub struct Survey<'a> {
     pub requested_source: Option<usize>,
     /// The highest revision that a member reported before it was stopped.
     pub revision_before_stop: i64,
+    /// The results for the [`Self::uncompared_pairs`] of an earlier survey, whose every record was then compared.
+    pub full_comparisons: Vec<([usize; 2], Comparison)>,
 }
 
 /// A node that may hold a member.

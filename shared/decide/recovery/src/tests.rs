@@ -26,6 +26,7 @@ fn member(term: u64, index: u64, applied: Option<u64>) -> Candidate {
         }),
         database: applied.map(database),
         is_intact: applied.is_some(),
+        records_agree: applied.is_some(),
         has_sound_files: applied.is_some(),
         is_database_verified: true,
         history: Lineage::Same,
@@ -68,6 +69,30 @@ fn unread(names: &[&str]) -> Loss {
 
 fn blocker(evidence: &Evidence) -> Option<RefusalId> {
     evidence.blocker(false).map(|refusal| refusal.id)
+}
+
+#[test]
+fn keys_in_the_v2_store_need_consent() {
+    use etcd_files::Comparison::{self, Agrees, Differs};
+    let mut evidence = cluster([
+        member(2, 30, Some(30)),
+        member(2, 30, None),
+        member(2, 30, None),
+    ]);
+    let in_doubt = Loss::Unknown {
+        reason: Uncertainty::V2Store,
+    };
+    let unread = || Comparison::not_compared("its log is damaged");
+    for (stores, expected, is_refused) in [
+        ([Agrees, unread(), Agrees], Loss::None, false),
+        ([unread(), Agrees, Agrees], in_doubt.clone(), false),
+        ([Agrees, Agrees, Differs(2)], in_doubt, true),
+    ] {
+        evidence.v2_stores = stores.into();
+        assert_eq!(loss(&evidence), expected);
+        assert_eq!(blocker(&evidence).is_some(), is_refused);
+        assert!(evidence.blocker(/* accepts_data_loss */ true).is_none());
+    }
 }
 
 #[test]

@@ -70,7 +70,7 @@ impl Recovery {
         let members = record.members.clone();
         let mut recovery = Self::observe(context, record).await?;
         recovery.add_members(members).await?;
-        recovery.check_destroyed(decisions.destroyed).await?;
+        recovery.check_destroyed(decisions.destroyed)?;
         recovery.check_not_superseded()?;
         Ok(recovery)
     }
@@ -179,6 +179,7 @@ impl Recovery {
             )?,
             resumed_in: context.has_begun().then_some(record.step),
             members: Vec::new(),
+            full_comparisons: Vec::new(),
             snapshot_summary: None,
             earlier_restore: None,
             salvage: None,
@@ -227,7 +228,7 @@ impl Recovery {
     }
 
     /// Fails if `--destroyed` names an unknown member, or one whose node is reachable.
-    pub(crate) async fn check_destroyed(&self, names: &[String]) -> Result<(), ShownError> {
+    pub(crate) fn check_destroyed(&self, names: &[String]) -> Result<(), ShownError> {
         for name in names {
             let member = &self.members[self.member_index(name)?];
             if member.node.is_some() {
@@ -236,7 +237,7 @@ impl Recovery {
                 ))
                 .with_hint("omit `--destroyed` for this member"));
             }
-            self.check_holds_no_data(member).await?;
+            self.check_machine_is_silent(member)?;
         }
         Ok(())
     }

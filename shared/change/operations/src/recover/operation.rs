@@ -19,6 +19,7 @@ use salvage::Salvage;
 use super::build::builder::Builder;
 use super::build::programs::Programs;
 use super::evidence::member::Member;
+use super::evidence::records::FullComparison;
 use super::gate::Gate;
 use super::record::{Record, RestoreSettings};
 use super::source::plan::{Plan, rejoins};
@@ -32,6 +33,7 @@ pub struct Recovery {
     pub(super) observation: Observation,
     /// Members are only ever appended, because `record` refers to them by position.
     pub(super) members: Vec<Member>,
+    pub(super) full_comparisons: Vec<FullComparison>,
     pub(super) copy_directory: CopyDirectory,
     /// The `--snapshot` file, once `check_snapshot` has found it sound.
     pub(super) snapshot_summary: Option<DatabaseSummary>,

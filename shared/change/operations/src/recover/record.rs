@@ -149,6 +149,9 @@ pub(crate) struct RecoveredData {
     pub loss: Loss,
     #[serde(default)]
     pub salvage: Option<Salvaged>,
+    /// The most keys that were given up with the v2 store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub v2_keys: Option<u64>,
 }
 
 /// The result of rebuilding a database from damaged files (`--salvage`) or, in a plan, the expected result.
@@ -244,6 +247,14 @@ mod tests {
         let data = record.data.unwrap();
         assert!(record.choices.salvage);
         assert_eq!(data.salvage.unwrap().summary.revision, data.revision);
+    }
+
+    #[test]
+    fn a_record_of_a_lost_v2_store_is_read() {
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/v2-store");
+        let data = Record::load(&directory).unwrap().data.unwrap();
+        assert_eq!(data.v2_keys, Some(1));
+        assert!(data.loss.to_string().contains("v2 store"));
     }
 
     #[test]

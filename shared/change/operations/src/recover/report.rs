@@ -57,6 +57,7 @@ impl Recovery {
         facts.extend(plan.backup.clone().map(|it| ("backup", it)));
         facts.extend(plan.fit.iter().map(|it| (it.aspect.label(), it.text())));
         facts.extend(plan.salvage.iter().flat_map(salvage_lines));
+        facts.extend(plan.v2_keys.map(v2_line));
         facts.extend(loss.map(|loss| ("expected result", loss)));
         let problems = plan.candidates.iter().flat_map(|member| {
             let problems = member.problems.iter();
@@ -80,6 +81,7 @@ impl Recovery {
                 "source": plan.source,
                 "loss": plan.loss,
                 "salvage": plan.salvage,
+                "v2_keys": plan.v2_keys,
                 "members": plan.members,
                 "fit": plan.fit,
             }),
@@ -87,6 +89,11 @@ impl Recovery {
                 .chain(plan.ledger.iter().flat_map(|it| it.notes("the source")))
                 .chain(plan.ledger.iter().flat_map(|it| it.earlier_note()))
                 .chain(missing_data)
+                .chain(
+                    plan.source
+                        .as_ref()
+                        .and_then(|_| self.unchecked_locks_note()),
+                )
                 .chain(
                     self.observation
                         .distribution()
@@ -148,6 +155,7 @@ impl Recovery {
                 ("cluster", cluster_id.to_string()),
                 ("old data", old_data),
             ]))
+            .chain(data.v2_keys.map(v2_line))
             .chain(kubernetes.secrets.clone().map(|it| ("Secrets", it)))
             .chain(crate::member_files::losses::fact(&self.context.run()))
             .chain(
@@ -162,6 +170,7 @@ impl Recovery {
                 "revision": data.revision,
                 "loss": data.loss,
                 "salvage": data.salvage,
+                "v2_keys": data.v2_keys,
                 "members": members,
                 "left_out": left_out,
                 "secrets": kubernetes.secrets,
@@ -248,6 +257,14 @@ impl Recovery {
         }
         next
     }
+}
+
+fn v2_line(keys: u64) -> (&'static str, String) {
+    let keys = pluralize(keys, "key");
+    (
+        "v2 store",
+        format!("not kept; up to {keys} only in the old data"),
+    )
 }
 
 fn salvage_lines(salvaged: &Salvaged) -> [(&'static str, String); 2] {

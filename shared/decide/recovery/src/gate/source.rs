@@ -2,6 +2,7 @@
 
 //! The gate of a recovery, which also has the members' raft positions and the result of a salvage as evidence.
 
+use base::human::pluralize;
 use planner::{Refusal, RefusalId};
 
 use super::{Clearance, Consent, Entry, Files, Item, Kept, Ledger, Reading, Verdict};
@@ -60,6 +61,7 @@ impl Evidence {
     pub fn clear(&self, source: Source, revision: i64, consent: Consent) -> Option<Clearance> {
         let is_agreed = match self.loss(source, Some(revision)) {
             _ if consent == Consent::Loss => true,
+            _ if self.v2_keys().is_some() => false,
             Loss::None => true,
             Loss::Unknown { .. } => {
                 consent == Consent::NoKnownLoss && self.lossy_salvage().is_none()
@@ -75,6 +77,30 @@ impl Evidence {
 
     /// Why `source` must not be restored without consent.
     pub fn loss_refusal(&self, source: Source) -> Option<Refusal> {
+        let of_v3 = self.v3_loss_refusal(source);
+        let Some(keys) = self.v2_keys() else {
+            return of_v3;
+        };
+        let sentence = format!(
+            "a recovery does not keep the v2 store, which has up to {}",
+            pluralize(keys, "key")
+        );
+        // One flag accepts both losses, so one refusal names both.
+        Some(match of_v3 {
+            Some(refusal) => Refusal {
+                sentence: format!("{}, and {sentence}", refusal.sentence),
+                ..refusal
+            },
+            None => Refusal::new(
+                RefusalId::NewerDataExists,
+                sentence,
+                "if a member still responds, export them with `ETCDCTL_API=2 etcdctl`. They also remain in the members' files, which are set aside, not deleted. To recover without them, use `recover --accept-data-loss`",
+            ),
+        })
+    }
+
+    /// Like [`Self::loss_refusal`], for the data that another source or a backup could keep.
+    pub fn v3_loss_refusal(&self, source: Source) -> Option<Refusal> {
         if let Some(refusal) = self.lossy_salvage() {
             return Some(refusal);
         }

@@ -3,8 +3,8 @@
 //! What a recovery would read from the simulated nodes after a final failure.
 
 use etcd_files::{
-    BOOTSTRAP_TERM, ChangeKind, Ending, EntryKind, EntryPosition, LogEntry, MemberChange,
-    WalHistory,
+    BOOTSTRAP_TERM, ChangeKind, Comparison, Ending, EntryKind, EntryPosition, LogEntry,
+    MemberChange, WalHistory,
 };
 use model::{ClusterId, ListedMember, MemberId, Version};
 
@@ -128,8 +128,11 @@ fn urls(node: usize) -> Vec<String> {
 }
 
 pub fn survey(readings: &[Reading]) -> Survey<'_> {
+    // No simulated fault changes a record in place.
+    let pairs = (0..readings.len()).flat_map(|b| (0..b).map(move |a| [a, b]));
     Survey {
         members: readings.iter().map(facts).collect(),
+        full_comparisons: pairs.map(|pair| (pair, Comparison::Agrees)).collect(),
         ..Survey::default()
     }
 }

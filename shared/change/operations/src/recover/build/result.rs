@@ -85,6 +85,7 @@ impl Recovery {
             revision,
             loss,
             salvage,
+            v2_keys: evidence.v2_keys(),
         });
         Ok(())
     }

@@ -5,9 +5,6 @@
 //! A recovery stops each member through its node, over ssh or Docker. A member is "unreached" if
 //! there is no such access. It cannot be stopped, so it must already be down.
 
-use std::collections::BTreeSet;
-use std::io::ErrorKind;
-
 use base::error::ShownError;
 use diagnosis::procedures::static_pod::moved_manifest_hint;
 use diagnosis::view::{ClusterView, has_quorum};
@@ -17,14 +14,10 @@ use futures_util::future::join_all;
 use model::ProbeErrorKind;
 use planner::{Command, Operation};
 use planner::{Refusal, RefusalId};
-use recovery::Evidence;
+use recovery::{Evidence, Role};
 
 use super::member::Member;
-use crate::member_files::workspace::with_io_timeout;
 use crate::recover::Recovery;
-
-/// Where kubeadm and most other installers keep a member's files.
-const USUAL_MEMBER_DIR: &str = "/var/lib/etcd/member";
 
 /// The result of probing a member's ports, ordered from the weakest response to the strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -159,40 +152,47 @@ impl Recovery {
         }
     }
 
-    /// Rejects `--destroyed` for a member whose machine was reached and still holds etcd's files. Its
-    /// manifest, unit or container may only have been moved, and its files may have writes that no other has.
-    pub(crate) async fn check_holds_no_data(&self, member: &Member) -> Result<(), ShownError> {
-        let Some(machine) = &member.machine else {
+    /// Rejects `--destroyed` for a member whose machine answers. Its manifest, unit or container may only have been
+    /// moved, and without that nothing names the directory that may have writes which no other has.
+    pub(crate) fn check_machine_is_silent(&self, member: &Member) -> Result<(), ShownError> {
+        if member.machine.is_none() {
             return Ok(());
-        };
-        // Its own settings were not found, so assume that it was set up like the others.
-        let mut directories = BTreeSet::from([USUAL_MEMBER_DIR]);
-        for (_, node) in self.reached_nodes() {
-            directories.extend(node.view.data.paths_on_node.iter().map(String::as_str));
         }
         let name = member.name();
-        for directory in directories {
-            let error = match with_io_timeout(machine.list(directory)).await {
-                Ok(names) if names.is_empty() => continue,
-                Err(error) if error.kind() == ErrorKind::NotFound => continue,
-                Ok(_) => ShownError::usage(format!(
-                    "the node of {name} is reachable and has etcd's data in {directory:?}, so it is not destroyed"
-                )),
-                Err(error) => ShownError::usage(format!(
-                    "the node of {name} is reachable, and it is unknown whether {directory:?} has etcd's data"
-                ))
-                .caused_by(error),
-            };
-            let definition = if self.is_kubeadm() {
-                moved_manifest_hint()
-            } else {
-                "Put its service or container back without starting it, so that its data can be checked.".to_owned()
-            };
-            return Err(error.with_hint(format!(
-                "{definition} Then omit `--destroyed` for this member. To give up its data instead, rename that directory."
-            )));
+        let message = format!(
+            "the machine of {name} responds, so it is not destroyed, and it may have etcd's data"
+        );
+        Err(ShownError::usage(message).with_hint(self.absent_etcd_advice()))
+    }
+
+    /// Replaces the advice to use `--destroyed` if that flag would be rejected.
+    pub(crate) fn with_absent_etcd_advice(&self, mut refusal: Refusal) -> Refusal {
+        if refusal.id != RefusalId::OldMajorityMayLive {
+            return refusal;
         }
-        Ok(())
+        let without_etcd = self.members.iter().filter(|it| {
+            it.machine.is_some() && it.workspace.is_none() && it.record.role == Role::Voter
+        });
+        let names = Vec::from_iter(without_etcd.map(Member::name)).join(", ");
+        if !names.is_empty() {
+            let advice = self.absent_etcd_advice();
+            refusal.remedy =
+                format!("no etcd was found on {names}, but each machine responds. {advice}");
+        } else if self.is_kubeadm() {
+            refusal.steps.insert(0, moved_manifest_hint());
+        }
+        refusal
+    }
+
+    fn absent_etcd_advice(&self) -> String {
+        let definition = if self.is_kubeadm() {
+            moved_manifest_hint()
+        } else {
+            "Put its service or container back without starting it, so that its data can be checked.".to_owned()
+        };
+        format!(
+            "{definition} Then run this command again, and do not call that member destroyed. To give up the machine and its data instead, shut it down first."
+        )
     }
 
     /// Checks whether a member responds. Uses the observation if it includes the member, and otherwise

@@ -5,5 +5,6 @@
 pub(super) mod fence;
 pub(super) mod member;
 pub(super) mod other_run;
+pub(super) mod records;
 pub(super) mod survey;
 pub(super) mod takeover;

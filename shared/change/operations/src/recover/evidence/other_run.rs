@@ -11,8 +11,9 @@ use engine::journal::{Run, load_runs};
 use engine::{Failure, Options, StepId, refuse};
 use member_manager::view::LockHolder;
 use planner::Refusal;
+use recovery::Role;
 
-use super::member::Node;
+use super::member::{Member, Node};
 use crate::abandon::lock_file_refusal;
 use crate::recover::Recovery;
 
@@ -91,6 +92,15 @@ impl Recovery {
             }
         }
         Ok(())
+    }
+
+    /// Without a quorum, only the lock files on the nodes show another machine's run.
+    pub(crate) fn unchecked_locks_note(&self) -> Option<String> {
+        let unreached = self.members.iter().filter(|it| {
+            it.node.is_none() && it.record.role != Role::Removed && !self.is_destroyed(it)
+        });
+        let names = Vec::from_iter(unreached.map(Member::name)).join(", ");
+        (!names.is_empty()).then(|| format!("It was not checked whether another machine has begun a recovery on these members, whose nodes were not reached: {names}."))
     }
 
     fn lock_refusal(&self, holder: &LockHolder, node: &Node) -> Refusal {

@@ -10,7 +10,7 @@ use cli::system::free_bytes;
 use diagnosis::view::{ClusterView, Target, has_quorum};
 use engine::journal::load_runs;
 use engine::{Failure, refuse};
-use etcd_files::{AlarmKind, DatabaseSummary, Ending, Identity, LogSummary};
+use etcd_files::{AlarmKind, Comparison, DatabaseSummary, Ending, Identity, LogSummary};
 use futures_util::future::try_join_all;
 use member_manager::view::RuntimeState;
 use model::releases::IGNORES_SNAPSHOT_FILES;
@@ -51,6 +51,7 @@ impl Recovery {
             self.earlier_restore = self.restore_to_repeat();
             unread_members = self.survey().unknown_members();
             if unread_members.is_empty() {
+                self.compare_remaining_records().await;
                 // The salvaged member list may be the only one that can be read.
                 self.plan_salvage().await?;
                 unread_members = self.survey().unknown_members();
@@ -193,6 +194,7 @@ impl Recovery {
         let mut evidence = self.survey().evidence();
         evidence.is_from_other_cluster = self.record.choices.from_other_cluster;
         evidence.may_overwrite = self.record.choices.overwrite;
+        evidence.v2_stores = self.members.iter().map(v2_store).collect();
         for (candidate, member) in evidence.candidates.iter_mut().zip(&self.members) {
             candidate.is_being_replaced = member.record.replacement.is_some();
             // A copy need not have what its member acknowledged last.
@@ -211,7 +213,7 @@ impl Recovery {
             .ok()
     }
 
-    fn survey(&self) -> Survey<'_> {
+    pub(super) fn survey(&self) -> Survey<'_> {
         self.survey_for(self.requested_source())
     }
 
@@ -230,6 +232,7 @@ impl Recovery {
             },
             requested_source: requested,
             revision_before_stop: self.record.highest_revision,
+            full_comparisons: self.full_comparisons(),
         };
         if let (Some(snapshot), Some(restore)) = (&mut survey.snapshot, &self.earlier_restore) {
             // A restore of one member writes one entry, and drops the old members.
@@ -378,6 +381,21 @@ impl Recovery {
         let owners = self.members.iter().filter_map(|m| m.files.log_owner());
         let mut owners = owners.peekable();
         owners.peek().is_none() || owners.any(|owner| ids.contains(&&owner.to_string()))
+    }
+}
+
+fn v2_store(member: &Member) -> Comparison<u64> {
+    let Some(summary) = &member.files.summary else {
+        return Comparison::not_compared("no file was read");
+    };
+    match summary.v2_keys.compare_with_empty() {
+        // These releases have no v2 API, and need not keep a raft snapshot.
+        Comparison::NotCompared(_)
+            if member.version.is_some_and(|it| it.minor_pair() >= (3, 6)) =>
+        {
+            Comparison::Agrees
+        }
+        result => result,
     }
 }
 

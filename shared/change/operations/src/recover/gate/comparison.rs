@@ -47,9 +47,9 @@ pub(super) struct Reference {
 }
 
 impl Reference {
-    pub(super) async fn compare(&self, data: &StoredData) -> Reading {
+    pub(super) async fn compare(&self, data: &StoredData, depth: Depth) -> Reading {
         let compare = async {
-            let mut outline = data.outline(Depth::Recent).await?;
+            let mut outline = data.outline(depth).await?;
             let judgement = data
                 .judge(&mut outline, &self.data, self.circumstances)
                 .await?;
@@ -63,6 +63,16 @@ fn without_quorum() -> Circumstances {
     Circumstances {
         kept_may_be_damaged: true,
         ..Circumstances::default()
+    }
+}
+
+/// No quorum vouches for the kept data, so a member can hold the only good copy of any record. A sample is enough only
+/// if its database is already known to agree with the base.
+fn depth_for(evidence: &Evidence, at: usize, source: Source) -> Depth {
+    let agrees = |at: usize| evidence.candidates[at].records_agree;
+    match source.base {
+        BaseData::Member(base) if agrees(at) && agrees(base) => Depth::Recent,
+        _ => Depth::All,
     }
 }
 
@@ -242,6 +252,7 @@ impl Gate<'_> {
             item.reading = Reading::Exempt(Exemption::NoData);
             return (item, None);
         };
+        let depth = depth_for(evidence, at, source);
         if source
             == (Source {
                 base: BaseData::Member(at),
@@ -262,13 +273,13 @@ impl Gate<'_> {
         } else if source.log == Some(at) || Self::is_salvaged(evidence, at) {
             item.files = Files::Source;
             if revision.is_some() {
-                item.reading = kept.compare(&data).await;
+                item.reading = kept.compare(&data, depth).await;
             }
         } else {
-            item.reading = kept.compare(&data).await;
+            item.reading = kept.compare(&data, depth).await;
         }
         if revision.is_none()
-            && let Some(conflict) = self.conflict_with_base(at, source, &data).await
+            && let Some(conflict) = self.conflict_with_base(at, source, &data, depth).await
         {
             item.reading = conflict.into();
         }
@@ -294,6 +305,7 @@ impl Gate<'_> {
         at: usize,
         source: Source,
         data: &StoredData,
+        depth: Depth,
     ) -> Option<Containment> {
         let BaseData::Member(base) = source.base else {
             return None;
@@ -301,7 +313,7 @@ impl Gate<'_> {
         if base == at || base == source.log? {
             return None;
         }
-        let outline = data.outline(Depth::Recent).await.ok()?;
+        let outline = data.outline(depth).await.ok()?;
         let database = self.data(base, Part::Database)?;
         judge_conflicts(&outline.facts, &database.overlap(&outline).await.ok()?)
     }
@@ -370,7 +382,7 @@ impl Gate<'_> {
     ) -> Found {
         let location = set.map_or(workspace.paths.location(), FileSet::location);
         let mut data = StoredData::new(&item.name(), Some(workspace.machine.clone()), location);
-        item.reading = kept.compare(&data).await;
+        item.reading = kept.compare(&data, Depth::All).await;
         if matches!(item.reading, Reading::Unreadable { .. })
             && matches!(workspace.can_inspect().await, Ok(false))
         {
@@ -387,7 +399,7 @@ impl Gate<'_> {
             {
                 // Local files are read once, so the next copy may take their place.
                 data = copy.data(&item.name(), workspace, Part::Both);
-                item.reading = kept.compare(&data).await;
+                item.reading = kept.compare(&data, Depth::All).await;
             }
         }
         (item, Some(data))
@@ -400,7 +412,7 @@ impl Gate<'_> {
             for (other, difference) in &listed {
                 if difference.a.limits.is_empty()
                     && matches!(
-                        other.compare(&data).await,
+                        other.compare(&data, Depth::All).await,
                         Reading::Compared {
                             containment: Containment::Contained,
                             ..

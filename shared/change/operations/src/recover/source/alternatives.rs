@@ -3,6 +3,7 @@
 //! Finds the recoveries that would keep what the planned one loses. Each is planned in full before it is offered, so
 //! that its command is known to be accepted.
 
+use base::human::pluralize;
 use engine::Failure;
 use planner::{Action, Choice, Command, KeptData, Refusal, RefusalId};
 use recovery::gate::{Files, Item};
@@ -19,6 +20,13 @@ pub(crate) struct Alternative {
     pub choice: Choice,
     lost_keys: usize,
     needs_consent: bool,
+}
+
+fn v2_loss(keys: u64) -> String {
+    format!(
+        "Loses the v2 store, which has up to {}.",
+        pluralize(keys, "key")
+    )
 }
 
 impl Recovery {
@@ -112,8 +120,10 @@ impl Recovery {
                 .flat_map(|it| it.needing_consent())
                 .map(|it| it.item.clone()),
         );
-        choice.commands = vec![self.source_command(&name, !lost.is_empty())];
+        let v2_keys = self.evidence().ok().and_then(|it| it.v2_keys());
+        choice.commands = vec![self.source_command(&name, !lost.is_empty() || v2_keys.is_some())];
         *choice = with_differences(choice.clone(), &differences);
+        choice.details.extend(v2_keys.map(v2_loss));
         Some(lost)
     }
 
@@ -337,6 +347,7 @@ impl Recovery {
             label += &format!("\n{}", plan.loss.as_ref()?);
         }
         let mut choice = with_differences(Choice::new(label, [command]), &plan.differences);
+        choice.details.extend(plan.v2_keys.map(v2_loss));
         let unreached = self
             .members
             .iter()

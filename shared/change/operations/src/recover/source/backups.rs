@@ -119,13 +119,14 @@ impl Recovery {
             .ok()
             .and_then(|evidence| Some(evidence.base(evidence.source()?).revision));
         if refusal.id == RefusalId::NewerDataExists
-            && checked
-                .best
-                .is_some_and(|(_, revision)| Some(revision) <= source_revision)
+            && let Some((best, revision)) = checked.best
+            && Some(revision) <= source_revision
         {
-            let step =
-                "None of them has a higher revision than the source, so a restore would lose more.";
-            refusal.steps.push(step.to_owned());
+            let newest = checked.newest.unwrap_or(best).location();
+            refusal.steps.push(format!(
+                "None is offered, because none has a higher revision than the source. If the cluster was restored \
+                 or created again, {newest} can still have newer data, which `kubectl etcd-health diff` shows."
+            ));
         } else if let Some((backup, revision)) = checked.best {
             if let Some(newest) = checked.newest.filter(|it| it.modified > backup.modified) {
                 let place = newest.location();

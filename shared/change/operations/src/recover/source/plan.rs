@@ -7,7 +7,6 @@
 
 use base::error::ShownError;
 use diagnosis::blockers::CLUSTER_API_DIRECTORY;
-use diagnosis::procedures::static_pod::moved_manifest_hint;
 use diagnosis::rules::Commands;
 use diagnosis::view::ClusterView;
 use engine::{Failure, refuse};
@@ -39,6 +38,10 @@ pub(crate) struct Plan {
     /// A preview of the gate's verdicts, if there is a source.
     pub ledger: Option<recovery::gate::Ledger>,
     pub needs_consent: bool,
+    /// The most keys that are lost with the v2 store.
+    pub v2_keys: Option<u64>,
+    /// Whether nothing else needs consent, so that no other source and no backup would do better.
+    pub loses_only_v2_keys: bool,
     /// What a backup of Kubernetes is, and how it fits the API servers.
     pub backup: Option<String>,
     pub fit: Vec<recovery::fit::Check>,
@@ -53,6 +56,14 @@ impl Recovery {
             Ok(()) => {
                 let (node, _) = self.first_member().node_and_workspace()?;
                 self.context.run_mut().place = node.view.place.clone();
+            }
+            Err(Failure::Refused(refusals))
+                if plan.loses_only_v2_keys
+                    && refusals
+                        .iter()
+                        .all(|it| it.id == RefusalId::NewerDataExists) =>
+            {
+                plan.refusals = refusals;
             }
             Err(Failure::Refused(mut refusals)) => {
                 for refusal in &mut refusals {
@@ -81,11 +92,12 @@ impl Recovery {
         self.read_members().await?;
         // Reject unknown or reachable members in `--destroyed`. `reopen` does so for a resumed run.
         if !self.context.has_begun() {
-            self.check_destroyed(&self.record.choices.destroyed).await?;
+            self.check_destroyed(&self.record.choices.destroyed)?;
         }
         let mut evidence = self.evidence()?;
         plan.candidates.clone_from(&evidence.candidates);
         plan.cluster_id = self.cluster_id_in(&evidence.candidates);
+        plan.v2_keys = evidence.v2_keys();
         self.check_locks()?;
         self.check_quorum_is_lost(Some(&evidence))?;
         if self.record.choices.overwrite
@@ -99,6 +111,8 @@ impl Recovery {
         if let Some(source) = evidence.source() {
             plan.ledger = Some(evidence.ledger(source));
             plan.needs_consent = evidence.loss_refusal(source).is_some();
+            plan.loses_only_v2_keys =
+                plan.needs_consent && evidence.v3_loss_refusal(source).is_none();
         }
         // If starting the intact members is enough, the obstacles below do not matter.
         self.check_recovery_is_needed(&evidence)?;
@@ -212,14 +226,6 @@ impl Recovery {
         self.observation.distribution() == Some(Distribution::Kubeadm)
     }
 
-    /// Explains that a kubeadm node without an etcd manifest counts as unreachable.
-    fn with_manifest_hint(&self, mut refusal: Refusal) -> Refusal {
-        if self.is_kubeadm() && refusal.id == RefusalId::OldMajorityMayLive {
-            refusal.steps.insert(0, moved_manifest_hint());
-        }
-        refusal
-    }
-
     /// Chooses and stores the data to restore, or refuses. It runs again once the members are stopped.
     pub(crate) fn choose_source(&mut self, evidence: &Evidence) -> Result<Source, Failure> {
         self.check_recovery_is_needed(evidence)?;
@@ -240,7 +246,7 @@ impl Recovery {
         let blocker = evidence.blocker(self.record.choices.accept_data_loss);
         let blocker = self.with_salvage_advice(blocker, evidence);
         let blocker = blocker.map(|refusal| self.with_consent_command(refusal));
-        let blocker = blocker.map(|refusal| self.with_manifest_hint(refusal));
+        let blocker = blocker.map(|refusal| self.with_absent_etcd_advice(refusal));
         if let Some(refusal) = self.foreign_snapshot_refusal().or(blocker) {
             return refuse(refusal);
         }
