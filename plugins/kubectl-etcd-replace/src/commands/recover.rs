@@ -58,8 +58,8 @@ pub struct RecoverArgs {
     /// Use this member's data instead of the newest, or with NAME:PATH a copy on its node; with --snapshot, replay its log on the snapshot
     #[arg(long, value_name = "NAME")]
     pub source: Option<String>,
-    /// Restore this snapshot, which may be in an archive, instead of a member's data
-    #[arg(long, value_name = "FILE", value_parser = existing_file)]
+    /// Restore this snapshot, which may be in an archive, instead of a member's data; NODE:/PATH names one that was found on a node
+    #[arg(long, value_name = "FILE", value_parser = local_or_node_file)]
     pub snapshot: Option<PathBuf>,
     /// State that this member's machine will never start with its old data again (can be repeated)
     #[arg(long, value_name = "NAME")]
@@ -85,6 +85,13 @@ pub struct RecoverArgs {
     pub programs: ProgramArgs,
     #[command(flatten)]
     pub run: RunArgs,
+}
+
+fn local_or_node_file(text: &str) -> std::io::Result<PathBuf> {
+    match cluster::data::split_node_path(text.as_ref()) {
+        Some(_) => Ok(text.into()),
+        None => existing_file(text),
+    }
 }
 
 /// Shows the plan, asks for confirmation and recovers the cluster.

@@ -5,25 +5,20 @@
 //! A member's `workspace` is the access to the files on its node. It is `None` if they cannot be read.
 
 use base::error::ShownError;
-use base::human::human_bytes;
-use cli::system::free_bytes;
 use diagnosis::view::{ClusterView, Target, has_quorum};
+use engine::Failure;
 use engine::journal::load_runs;
-use engine::{Failure, refuse};
 use etcd_files::{AlarmKind, Comparison, DatabaseSummary, Ending, Identity, LogSummary};
 use futures_util::future::try_join_all;
 use member_manager::view::RuntimeState;
 use model::releases::IGNORES_SNAPSHOT_FILES;
 use model::{ClusterId, ListSource, ListedMember, MemberId, ProcessState, Version};
-use planner::{Refusal, RefusalId};
 use recovery::{
     AppliedState, DatabaseFacts, Evidence, LogFacts, MemberFacts, Presence, Survey, Uncertainty,
 };
 
 use super::member::{Member, with_advertised_urls};
-use crate::member_files::files::{
-    MemberFiles, NodeCheck, local_error, state_if_sound, to_listed_member,
-};
+use crate::member_files::files::{MemberFiles, NodeCheck, state_if_sound, to_listed_member};
 use crate::recover::Recovery;
 use crate::recover::record::{MemberRecord, Record, RecoveredData, RestoreSettings};
 
@@ -167,19 +162,7 @@ impl Recovery {
         let snapshots = if self.record.choices.salvage { 3 } else { 2 };
         let directory = &self.context.options.snapshot_dir();
         let needed = copy_bytes + snapshots * largest_file_bytes;
-        match free_bytes(directory).map_err(local_error(directory))? {
-            Some(free) if free < needed => refuse(Refusal::new(
-                RefusalId::SnapshotNoRoom,
-                format!(
-                    "the recovery needs {} in \"{}\", but only {} is free",
-                    human_bytes(needed as i64),
-                    directory.display(),
-                    human_bytes(free as i64)
-                ),
-                "choose a directory with more space with `--snapshot-dir DIRECTORY`",
-            )),
-            _ => Ok(()),
-        }
+        crate::steps::check_space(directory, needed)
     }
 
     pub(crate) fn databases(&self) -> impl Iterator<Item = &DatabaseSummary> {

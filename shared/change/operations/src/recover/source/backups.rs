@@ -2,12 +2,11 @@
 
 //! Finds and verifies backups on this machine and the nodes, to suggest one if a recovery has no usable data.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
-use base::human::{human_bytes, pluralize};
-use cli::system::free_bytes;
+use base::human::pluralize;
 use cluster::backups::{self, Backup};
 
 use etcd_files::DatabaseSummary;
@@ -92,8 +91,7 @@ impl Recovery {
         if backups.is_empty() && !refusal.choices.is_empty() {
             return;
         }
-        let best_copy = self.copy_directory.path.join("best.db");
-        let checked = self.check_newest(&backups, &best_copy).await;
+        let checked = self.check_newest(&backups).await;
         let searched_only_locally = self
             .context
             .cluster
@@ -127,7 +125,7 @@ impl Recovery {
                 "None is offered, because none has a higher revision than the source. If the cluster was restored \
                  or created again, {newest} can still have newer data, which `kubectl etcd-health diff` shows."
             ));
-        } else if let Some((backup, revision)) = checked.best {
+        } else if let Some((backup, _)) = checked.best {
             if let Some(newest) = checked.newest.filter(|it| it.modified > backup.modified) {
                 let place = newest.location();
                 refusal.steps.push(format!(
@@ -135,19 +133,15 @@ impl Recovery {
                      the backup below, because their revisions then cannot be compared."
                 ));
             }
-            let advice = self.offer_restore(backup, revision, &best_copy, refusal);
+            let advice = self.offer_restore(backup, refusal);
             let best = backup.location();
             let step = format!("The best is {best}, judging by its revision.{advice}");
             refusal.steps.push(step);
         }
     }
 
-    /// Checks `backups` in order, up to the limits. If the best is on a node, it is left at `best_copy`.
-    async fn check_newest<'a>(
-        &self,
-        backups: &'a [Backup],
-        best_copy: &Path,
-    ) -> CheckedBackups<'a> {
+    /// Checks `backups` in order, up to the limits.
+    async fn check_newest<'a>(&self, backups: &'a [Backup]) -> CheckedBackups<'a> {
         let current_copy = self.copy_directory.path.join("backup.db");
         let (mut lines, mut usable_count) = (Vec::new(), 0);
         let mut best: Option<(&Backup, i64)> = None;
@@ -173,9 +167,7 @@ impl Recovery {
             let Ok(revision) = checked else { continue };
             newest = newest.or(Some(backup));
             // Rank by revision, because copying a file can change its modification time.
-            if best.is_none_or(|(_, highest)| revision > highest)
-                && (backup.node.is_none() || fs::rename(&current_copy, best_copy).is_ok())
-            {
+            if best.is_none_or(|(_, highest)| revision > highest) {
                 best = Some((backup, revision));
             }
             usable_count += 1;
@@ -201,32 +193,48 @@ impl Recovery {
         }
     }
 
-    /// Adds the command to restore `backup`, and returns advice on its file. One on a node was downloaded to `copy`.
-    fn offer_restore(
+    /// The backup at `path` on `node`, which a refusal has offered. It is downloaded to a temporary file, so
+    /// that a dry run or a declined plan leaves no Secret on this machine.
+    pub(super) async fn fetch_named_backup(
         &self,
-        backup: &Backup,
-        revision: i64,
-        copy: &Path,
-        refusal: &mut Refusal,
-    ) -> String {
+        node: &str,
+        path: &str,
+    ) -> Result<DatabaseSummary, ShownError> {
+        let is_named = |it: &Backup| {
+            it.path == path && self.node_of_backup(it).is_some_and(|it| it.has_name(node))
+        };
+        let Some(backup) = self.find_backups().await.into_iter().find(is_named) else {
+            return Err(ShownError::usage(format!(
+                "no backup {path:?} was found in the usual directories of a node named {node:?}"
+            ))
+            .with_hint("reach that node with `--ssh`, or copy the file to this machine"));
+        };
+        let copy = self.unpacked_snapshot();
+        self.verify_and_read_revision(&backup, &copy).await?;
+        // kubeadm's copy has only now got its checksum.
+        check_database(&copy, &self.context).await
+    }
+
+    fn node_of_backup(&self, backup: &Backup) -> Option<cluster::access::DiscoveredNode> {
+        let name = backup.node.as_ref()?.name();
+        let mut nodes = self.context.cluster.settings().nodes.all().into_iter();
+        nodes.find(|it| it.machine.as_ref().is_ok_and(|it| it.name() == name))
+    }
+
+    /// Adds the command to restore `backup`, and returns advice on its file.
+    fn offer_restore(&self, backup: &Backup, refusal: &mut Refusal) -> String {
         // The distribution restores backups with its own procedure, so no `recover` command is offered.
         if refusal.id == RefusalId::NotOursToChange {
             return " Restore it on that node, or copy it to the same path on another.".to_owned();
         }
-        let (mut path, mut advice) = (PathBuf::from(&backup.path), String::new());
+        let mut path = PathBuf::from(&backup.path);
         if backup.node.is_some() {
-            let name = format!("backup-{}-{revision}.db", engine::stamp(backup.modified));
-            path = self.context.options.snapshot_dir().join(name);
-            let keep = || {
-                let file = File::options().write(true).open(copy)?;
-                file.set_modified(backup.modified.try_into().map_err(std::io::Error::other)?)?;
-                drop(file);
-                fs::rename(copy, &path)
+            let node = self.node_of_backup(backup);
+            let Some(name) = node.as_ref().and_then(|it| it.name()) else {
+                return " Copy it to this machine, and name it with `recover --snapshot`."
+                    .to_owned();
             };
-            if let Err(error) = keep() {
-                return format!(" Copy it to this machine, because no copy could be kept: {error}");
-            }
-            advice += " Its snapshot was copied to this machine. It has every Secret, so delete the copy if you do not use it.";
+            path = format!("{name}:{}", backup.path).into();
         }
         let command = self.rerun_command("recover", |flags| {
             flags.snapshot = Some(path);
@@ -243,7 +251,7 @@ impl Recovery {
                 .choices
                 .push(Choice::new(RESTORE_BEST, [command.into()]));
         }
-        advice
+        String::new()
     }
 
     /// Checks a backup's file. A backup on a node is downloaded, and is left unpacked at `copy`.
@@ -262,13 +270,8 @@ impl Recovery {
             &self.record.stamp,
         );
         let path = self.copy_directory.path.join("download");
-        let free = free_bytes(&self.copy_directory.path).map_err(local_error(&path))?;
-        if free.is_some_and(|free| free < backup.bytes) {
-            let size = human_bytes(backup.bytes.cast_signed());
-            return Err(ShownError::failed(format!(
-                "this machine has no room to check its {size}"
-            )));
-        }
+        crate::steps::check_space(&self.copy_directory.path, backup.bytes)
+            .map_err(engine::Failure::into_error)?;
         let progress = self.context.progress("reading a backup", Some(0));
         let copied = node
             .download(&backup.path, backup.bytes, &path, &progress)

@@ -62,7 +62,10 @@ impl Recovery {
         let Some(path) = &self.record.choices.snapshot else {
             return Ok(());
         };
-        let summary = self.check_backup(path, &self.unpacked_snapshot()).await?;
+        let summary = match cluster::data::split_node_path(path) {
+            Some((node, path)) => self.fetch_named_backup(node, path).await?,
+            None => self.check_backup(path, &self.unpacked_snapshot()).await?,
+        };
         let problem = if !summary.is_sound {
             "is truncated, corrupt or not an etcd snapshot"
         } else if !summary.has_checksum {
