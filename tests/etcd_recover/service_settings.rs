@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Services with a separate log directory, with users that log in by certificate, or with a full database.
+//! Services with a separate log directory, with users that log in by certificate, with a full database, or with
+//! data that a recovery could overlook.
 
 use std::time::Duration;
 
@@ -160,6 +161,43 @@ fn keys_of_the_v2_store_need_consent() {
     let accepting = [&RECOVER[..], &["--accept-data-loss"]].concat();
     let report = user.expect(&accepting, 0, "v2 store: not kept");
     assert!(!report.text().contains(NO_LOSS), "{report:?}");
+}
+
+/// This has too many records for the simulation of an incident script.
+#[test]
+fn an_old_record_that_differs_across_a_compaction_is_not_overwritten() {
+    let (lab, user) = cluster("recover-old-record");
+    for key in ["only-good-copy", "later"] {
+        lab.etcdctl(0).call(["put", key, "value"]);
+    }
+    lab.wait_healthy().unwrap();
+    lab.shell(0, "systemctl stop etcd").unwrap();
+    lab.etcdctl(2).call(["compact", "--physical", "3"]);
+    let puts = String::from_iter((0..128).map(|number| format!("put key{number} value\n")));
+    for _ in 0..165 {
+        assert!(
+            lab.etcdctl(2)
+                .args(["txn"])
+                .input(format!("\n{puts}\n\n"))
+                .try_it()
+        );
+    }
+    let rename = format!(
+        "systemctl stop etcd; cd {DATA}/member/snap; for at in $(grep -boa only-good-copy db | cut -d: -f1); do printf n | dd of=db bs=1 seek=$at conv=notrunc; done"
+    );
+    lab.shell(2, &rename).unwrap();
+    lab.shell(
+        1,
+        &format!("systemctl stop etcd; rm -r {DATA}/member/snap/db"),
+    )
+    .unwrap();
+
+    let checksums = || on_every_node(&lab, &format!("cat {DATA}/member/wal/*.wal | cksum"));
+    let before = checksums();
+    let asked = user.expect(&["repair", "--yes"], 3, "databases differ");
+    lab::assert_contains(&asked.text(), "only-good-copy");
+    user.expect(&["restart", "n1", "n3", "--yes"], 3, "");
+    assert_eq!(checksums(), before);
 }
 
 /// The writers use etcd's JSON gateway, which takes no user from a certificate.

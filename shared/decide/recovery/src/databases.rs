@@ -7,7 +7,7 @@
 //! `Survey::members`. The *reference* is the member given with `--source`, or else the most advanced one.
 //! `Lineage::Same` means that a member's WAL overlaps the reference's and does not contradict it.
 
-use etcd_files::{Comparison, RecentRecords};
+use etcd_files::Comparison;
 use model::MemberId;
 
 use super::candidate::{AppliedState, Candidate, Lineage};
@@ -135,6 +135,12 @@ impl Survey<'_> {
             let others = members.iter().filter(|other| **other != at);
             let results = others.map(|other| self.compare_records(at, *other));
             match results.fold(Comparison::Agrees, Comparison::and) {
+                // With no peer to confirm it, even the database of a member without a log counts against it.
+                Comparison::Agrees if members.len() == 1 => {
+                    let mut all = 0..self.members.len();
+                    candidates[at].records_agree =
+                        !all.any(|it| self.have_conflicting_records(at, it));
+                }
                 Comparison::Agrees => candidates[at].records_agree = true,
                 Comparison::Differs(()) => {}
                 Comparison::NotCompared(reason) => {
@@ -287,7 +293,7 @@ mod tests {
     #[test]
     fn only_members_whose_records_were_compared_are_intact() {
         let log = log(false);
-        let [ours, theirs] = [0, 5].map(|compact_revision| -> RecentRecords {
+        let [ours, theirs] = [0, 5].map(|compact_revision| -> etcd_files::RecentRecords {
             let newest = serde_json::json!([{"revision": [9, 0], "checksum": 1}]);
             let fields = serde_json::json!({"newest": newest, "sum": 1, "compact_revision": compact_revision});
             serde_json::from_value(fields).unwrap()
