@@ -194,9 +194,13 @@ fn an_old_record_that_differs_across_a_compaction_is_not_overwritten() {
 
     let checksums = || on_every_node(&lab, &format!("cat {DATA}/member/wal/*.wal | cksum"));
     let before = checksums();
-    let asked = user.expect(&["repair", "--yes"], 3, "databases differ");
+    let asked = user.expect(&["repair", "--yes", &user.access[0]], 3, "databases differ");
     lab::assert_contains(&asked.text(), "only-good-copy");
-    user.expect(&["restart", "n1", "n3", "--yes"], 3, "");
+    user.expect(
+        &["restart", "n1", "n3", "--yes", &user.access[0]],
+        3,
+        "start-unsafe",
+    );
     assert_eq!(checksums(), before);
 }
 
