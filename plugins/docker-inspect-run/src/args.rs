@@ -145,7 +145,7 @@ pub enum Format {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Changes")]
 pub struct ChangeArgs {
-    /// Set an argument: --NAME=VALUE, --NAME VALUE or ETCD_NAME=VALUE in the environment
+    /// Change an argument (--NAME=VALUE, --NAME VALUE or ETCD_NAME=VALUE), or add one to etcd
     #[arg(long, value_name = "NAME=VALUE", allow_hyphen_values = true)]
     pub set_arg: Vec<String>,
 
@@ -218,6 +218,10 @@ pub struct ActionArgs {
     /// Remove the old container at the end; without --recreate, remove those kept by earlier runs
     #[arg(long)]
     pub remove_old: bool,
+
+    /// With --recreate or --remove-old, go on without the files that are outside the container's volumes
+    #[arg(long)]
+    pub discard_files: bool,
 
     /// Continue even if other containers use this one's network, namespaces or volumes
     #[arg(long, requires = "recreate")]

@@ -8,7 +8,7 @@ use base::terminal::visible;
 use cli::output::{Printer, Steps};
 use containers::inspect::{Changes, InspectSource, edit_container};
 use containers::recreate::{
-    Plan, assigned_ports, check_owner, dependents, files_outside_volumes, is_already_applied,
+    FilesOutsideVolumes, Plan, assigned_ports, check_owner, dependents, is_already_applied,
     original_name, recreate as recreate_container,
 };
 use docker_client::Engine;
@@ -56,14 +56,12 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     }
     let plan = build_plan(&engine, cli, source.clone(), &changes, plan_printer).await?;
     refuse_references(&engine, &source, cli, printer).await?;
+    let files = check_files(&engine, &plan.old_id, &plan.name, cli, printer).await?;
     print_plan(&plan, plan_printer);
     for port in assigned_ports(&source.container) {
         plan_printer.note(&format!(
             "{port} on the host was assigned by the engine and may change"
         ));
-    }
-    if plan.remove_old || plan.auto_removed.is_some() {
-        warn_or_refuse_data_loss(&engine, &source.container, &plan, cli, printer).await?;
     }
     if !cli.act.yes {
         ask::confirm(&format!("Re-create \"{}\"?", plan.name), printer, &stop).await?;
@@ -75,6 +73,12 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
         printer.warning(&visible(warning));
     }
     match &outcome.old {
+        // What is kept of a container with `--rm` is a copy without the files.
+        Some(old) if let (Some(files), None) = (&files, &plan.auto_removed) => {
+            printer.note(&format!(
+                "the old container is stopped and kept as \"{old}\"; only it has {files}"
+            ));
+        }
         Some(old) => {
             printer.note(&format!(
                 "the old container is stopped and kept as \"{old}\"; remove it with `docker rm {old}`"
@@ -123,6 +127,7 @@ async fn build_plan(
     let mut plan = Plan::new(&old, request)?;
     plan.fresh_volumes = cli.output.fresh_volumes;
     plan.remove_old = cli.act.remove_old;
+    plan.discard_files = cli.act.discard_files;
     plan.start |= cli.act.start;
     plan.machine_id = container_lock::local_machine_id();
     plan.min_uptime = Duration::from_secs(cli.act.stay_up);
@@ -154,40 +159,22 @@ async fn refuse_references(
     )
 }
 
-/// Warns that files outside the volumes are not carried over. A container with `--rm` loses them as soon as
-/// it stops, and no rollback restores them. For such a container, `--yes` without `--remove-old` is refused.
-async fn warn_or_refuse_data_loss(
+/// Refuses if the container has files outside its volumes, unless `--discard-files` is set.
+pub async fn check_files(
     engine: &Engine,
-    container: &Value,
-    plan: &Plan,
+    id: &str,
+    name: &str,
     cli: &Cli,
     printer: Printer,
-) -> Result<(), ShownError> {
-    const MAX_LISTED: usize = 5;
-    let files = files_outside_volumes(&engine.changed_files(&plan.old_id).await?, container);
-    if files.is_empty() {
-        return Ok(());
+) -> Result<Option<FilesOutsideVolumes>, ShownError> {
+    let Some(files) = FilesOutsideVolumes::find(engine, id).await? else {
+        return Ok(None);
+    };
+    if !cli.act.discard_files {
+        return Err(files.refusal(name).into());
     }
-    let shown = files.iter().take(MAX_LISTED).map(|path| visible(path));
-    let mut list = shown.collect::<Vec<_>>().join(", ");
-    if files.len() > MAX_LISTED {
-        list.push_str(", …");
-    }
-    // Without `--remove-old`, this function is called only for a container that has `--rm`.
-    if cli.act.yes && !plan.remove_old {
-        let name = &plan.name;
-        return Err(ShownError::refused(format!(
-            "\"{name}\" was created with --rm, so the data outside its volumes is lost when it \
-             stops: {list}"
-        ))
-        .with_hint(format!(
-            "save it with `docker cp` or `docker commit {name}`; to discard it, add `--remove-old`, or omit `--yes` to confirm interactively"
-        )));
-    }
-    printer.warning(&format!(
-        "the data outside the old container's volumes will be deleted: {list}"
-    ));
-    Ok(())
+    printer.warning(&format!("these files of \"{name}\" are given up: {files}"));
+    Ok(Some(files))
 }
 
 fn print_plan(plan: &Plan, printer: Printer) {

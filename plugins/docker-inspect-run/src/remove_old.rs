@@ -6,6 +6,7 @@ use cli::output::{Printer, Steps};
 use containers::recreate::removable_old_versions;
 
 use crate::args::{Cli, Format};
+use crate::recreate::check_files;
 use crate::{ask, gather, signals};
 
 /// `--remove-old` without `--recreate`: removes the stopped containers that earlier runs kept.
@@ -25,6 +26,9 @@ pub async fn remove_old(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     if names.is_empty() {
         printer.note("there is no old container to remove");
         return Ok(());
+    }
+    for name in &names {
+        check_files(&engine, name, name, cli, printer).await?;
     }
     if !cli.act.yes {
         let stop = signals::stop_on_signal(Steps::new(printer));

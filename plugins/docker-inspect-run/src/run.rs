@@ -70,6 +70,10 @@ async fn dispatch(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
     if cli.act.remove_old {
         return remove_old::remove_old(cli, printer).await;
     }
+    if cli.act.discard_files {
+        return Err(ShownError::usage("--discard-files has no effect here")
+            .with_hint("add `--recreate` or `--remove-old`"));
+    }
     let sources = gather::sources(cli).await?;
     match &cli.act.diff {
         Some(other) => diff::show(cli, other.as_deref(), sources, printer).await,

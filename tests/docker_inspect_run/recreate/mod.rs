@@ -4,6 +4,7 @@
 
 mod broken_off;
 mod fails;
+mod own_files;
 mod people;
 mod service;
 mod steps;

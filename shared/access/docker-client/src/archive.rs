@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Copies files into and out of containers as tar archives, as `docker cp` does.
 
+use bollard::container::PathStatResponse;
 use bollard::errors::Error;
 use bollard::query_parameters::{
     ContainerArchiveInfoOptions, DownloadFromContainerOptions, UploadToContainerOptionsBuilder,
@@ -15,6 +16,18 @@ use super::{Engine, EngineError};
 impl Engine {
     /// Returns the size in bytes of `path` in a running or stopped container.
     pub async fn file_size(&self, container: &str, path: &str) -> Result<u64, EngineError> {
+        let stat = self.stat(container, path).await?;
+        Ok(stat.size.try_into().unwrap_or_default())
+    }
+
+    /// Whether `path` in a running or stopped container is a directory, and not a link to one.
+    pub async fn is_directory(&self, container: &str, path: &str) -> Result<bool, EngineError> {
+        // Go's `fs.ModeDir`.
+        const DIRECTORY: u32 = 1 << 31;
+        Ok(self.stat(container, path).await?.file_mode & DIRECTORY != 0)
+    }
+
+    async fn stat(&self, container: &str, path: &str) -> Result<PathStatResponse, EngineError> {
         let options = Some(ContainerArchiveInfoOptions { path: path.into() });
         self.run("stat", container, |docker| async move {
             match docker.get_container_archive_info(container, options).await {
@@ -25,7 +38,7 @@ impl Engine {
                         format!("there is no \"{path}\" in the container \"{container}\"");
                     Err(EngineError::NotFound { message }.into())
                 }
-                stat => Ok(stat?.size.try_into().unwrap_or_default()),
+                stat => Ok(stat?),
             }
         })
         .await

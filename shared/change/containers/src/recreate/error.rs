@@ -4,6 +4,8 @@
 use base::error::{Explain, Kind};
 use docker_client::EngineError;
 
+use super::FilesOutsideVolumes;
+
 /// A failure to re-create a container. The old container is in its original state, except after
 /// [`Self::RollbackFailed`], [`Self::Lost`] and [`Self::CleanupFailed`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -36,6 +38,13 @@ pub enum RecreateError {
         name: String,
         why: String,
         hint: String,
+    },
+    #[error(
+        "\"{name}\" has files outside its volumes, which no other container would have: {files}"
+    )]
+    FilesOutsideVolumes {
+        name: String,
+        files: FilesOutsideVolumes,
     },
     #[error("\"{name}\" could not be restored; it is now named \"{old}\"")]
     RollbackFailed {
@@ -83,7 +92,7 @@ impl Explain for RecreateError {
             | Self::CleanupFailed { .. }
             | Self::RollbackFailed { .. } => Kind::Failed,
             Self::Interrupted { .. } => Kind::Interrupted,
-            Self::Refused { .. } => Kind::Refused,
+            Self::Refused { .. } | Self::FilesOutsideVolumes { .. } => Kind::Refused,
             Self::Engine(error) => error.kind(),
         }
     }
@@ -91,6 +100,7 @@ impl Explain for RecreateError {
     fn hint(&self) -> Option<String> {
         match self {
             Self::Refused { hint, .. } => Some(hint.clone()),
+            Self::FilesOutsideVolumes { name, files } => Some(files.hint(name)),
             Self::RollbackFailed {
                 create_command: None,
                 ..

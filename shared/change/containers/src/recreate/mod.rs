@@ -7,7 +7,8 @@
 //! 1. Create the new container as `NAME-next-TIME.MACHINE` with the restart policy `no`.
 //! 2. Rename the old one to `NAME-before-TIME.POLICY.RETRIES.STATE.NEWID.MACHINE`. This records its
 //!    original state, its replacement and the machine that started the run.
-//! 3. Set the old container's restart policy to `no`, and stop it.
+//! 3. Set the old container's restart policy to `no`, and stop it. Roll back if it has written files
+//!    outside its volumes meanwhile.
 //! 4. Rename the new container to `NAME`, and start it if the old one was running. Once it stays up
 //!    or becomes healthy, set its restart policy and compare it with the request.
 //! 5. Rename the old container to `NAME-before-TIME`.
@@ -40,7 +41,7 @@ pub use assigned_ports::assigned_ports;
 pub use cancellation::Cancellation;
 pub use dependents::dependents;
 pub use error::RecreateError;
-pub use files_outside_volumes::files_outside_volumes;
+pub use files_outside_volumes::FilesOutsideVolumes;
 pub use interrupted::{is_already_applied, original_name, refuse_last_copy};
 pub use names::{NewContainerName, OldContainerName, final_old_name, parse_final_old_name};
 pub use old_versions::removable_old_versions;

@@ -48,6 +48,8 @@ pub struct Plan {
     pub min_uptime: Duration,
     /// Whether to remove the old container at the end, instead of keeping it stopped.
     pub remove_old: bool,
+    /// Whether the user agrees that the new container lacks the files outside the old one's volumes.
+    pub discard_files: bool,
     /// Eight hexadecimal digits that identify this machine in the containers' temporary names.
     pub machine_id: String,
 }
@@ -89,6 +91,7 @@ impl Plan {
             health_timeout: None,
             min_uptime: Duration::from_secs(3),
             remove_old: false,
+            discard_files: false,
             // This is a placeholder of the right length. The caller sets the real ID.
             machine_id: "00000000".to_owned(),
         })

@@ -20,7 +20,7 @@ use super::recover::remove_orphans;
 use super::retry::{is_transient, retry_transient};
 use super::rollback::{restore_after_engine_restart, rollback};
 use super::state::if_exists;
-use super::{Cancellation, Plan, RecreateError};
+use super::{Cancellation, FilesOutsideVolumes, Plan, RecreateError};
 use crate::inspect::{InspectSource, differing_fields};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,6 +38,7 @@ enum StepError {
     Engine(&'static str, EngineError),
     NotReady(String),
     Mismatch(String),
+    Files(FilesOutsideVolumes),
 }
 
 fn failed_at(step_name: &'static str) -> impl FnOnce(EngineError) -> StepError {
@@ -49,6 +50,21 @@ fn check_cancelled(cancellation: &Cancellation) -> Result<(), StepError> {
         return Err(StepError::Cancelled);
     }
     Ok(())
+}
+
+/// The caller has looked before it asked the user. The container has run since, and can write as it stops.
+async fn check_no_files(engine: &Engine, plan: &Plan) -> Result<(), StepError> {
+    if plan.discard_files {
+        return Ok(());
+    }
+    match FilesOutsideVolumes::find(engine, &plan.old_id).await {
+        Ok(None) => Ok(()),
+        Ok(Some(files)) => Err(StepError::Files(files)),
+        Err(error) => Err(StepError::Engine(
+            "listing the old container's files",
+            error,
+        )),
+    }
 }
 
 /// Re-creates a container, and restores the old one after a failure or cancellation. Calls `progress`
@@ -112,6 +128,7 @@ pub async fn recreate(
         StepError::Engine(step_name, error) => step_error(step_name, error),
         StepError::NotReady(why) => RecreateError::NotReady { name, why },
         StepError::Mismatch(why) => RecreateError::Mismatch { name, why },
+        StepError::Files(files) => files.refusal(&name),
     })
 }
 
@@ -284,6 +301,8 @@ async fn retire_old_container(
             .insert("AutoRemove".to_owned(), json!(false));
         let created = create(engine, &temporary_name, &copy, plan.all_networks).await;
         created.map_err(failed_at("copying the old container"))?;
+        // Its files go when it stops.
+        check_no_files(engine, plan).await?;
     } else {
         let renamed = rename_old(engine, &plan.old_id, &temporary_name).await;
         renamed.map_err(failed_at("renaming the old container"))?;
@@ -311,6 +330,8 @@ async fn retire_old_container(
         wait_until_removed(engine, &plan.old_id)
             .await
             .map_err(failed_at("waiting for the old container to be removed"))?;
+    } else {
+        check_no_files(engine, plan).await?;
     }
     Ok(())
 }
