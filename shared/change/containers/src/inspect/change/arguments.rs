@@ -185,8 +185,8 @@ fn format_argument(occurrence: &Occurrence) -> String {
     }
 }
 
-/// Sets the value in every occurrence of an argument and in its equivalent variables. Fails if
-/// there are none.
+/// Sets the value in every occurrence of an argument and in its equivalent variables. If there are
+/// none, it is added.
 pub(super) fn set(
     source: &mut InspectSource,
     name: &str,
@@ -215,9 +215,39 @@ pub(super) fn set(
         changed.push(environment::set(source, &variable, value));
     }
     if changed.is_empty() {
-        return Err(no_match(source, name));
+        changed.push(add(source, name, value)?);
     }
     Ok(changed)
+}
+
+/// Adds a setting to etcd. It fails for other programs, because only they know where an option belongs.
+fn add(source: &mut InspectSource, name: &str, value: &str) -> Result<AppliedChange, InspectError> {
+    let mut command = command_line(source);
+    let program = command.words.get(program_index(&command.words));
+    let runs_etcd = program.is_some_and(|it| file_name(it) == "etcd");
+    let image = file_name(text(&source.container["Config"]["Image"]));
+    if !runs_etcd && image.split([':', '@']).next() != Some("etcd") {
+        return Err(no_match(source, name));
+    }
+    if !find_occurrences(&command.words, "config-file").is_empty()
+        || is_inside_shell_command(&command.words, "config-file")
+        || environment::get(source, "ETCD_CONFIG_FILE").is_some()
+    {
+        return Err(InspectError::NoMatch {
+            why: format!("etcd would ignore --{name}, because it has a configuration file"),
+            hint: Some("edit that file, and restart the container".to_owned()),
+        });
+    }
+    if !runs_etcd {
+        // The image's script need not pass arguments on, but etcd inherits its variables.
+        let variable = format!("ETCD_{}", name.to_uppercase().replace('-', "_"));
+        return Ok(environment::set(source, &variable, value));
+    }
+    // etcd rejects a misspelled flag, while it would ignore such a variable.
+    let flag = format!("--{name}={value}");
+    command.words.push(flag.clone());
+    store_command_line(source, &command);
+    Ok(AppliedChange::new("Config.Cmd", None, Some(flag)))
 }
 
 /// Removes every occurrence of an argument and its equivalent variables. Fails if there are none.
@@ -329,6 +359,26 @@ mod tests {
         let (entrypoint, cmd, env) = entrypoint_cmd_env(&all);
         assert_eq!((entrypoint, env), (vec!["/etcd"], vec!["A=1"]));
         assert_eq!(cmd, ["--other", "x", "--", "--state=kept"]);
+        Ok(())
+    }
+
+    #[test]
+    fn a_setting_that_etcd_lacks_is_added() -> Result<(), InspectError> {
+        let mut direct = source(&[], &["/usr/local/bin/etcd", "--name", "a"], &[]);
+        set(&mut direct, "log-level", "debug")?;
+        assert_eq!(
+            entrypoint_cmd_env(&direct).1[2..],
+            ["a", "--log-level=debug"]
+        );
+
+        let mut script = source(&["/entrypoint.sh"], &["/run.sh"], &[]);
+        assert!(set(&mut script, "log-level", "debug").is_err());
+        script.container["Config"]["Image"] = json!("registry:5000/bitnami/etcd:3.5");
+        set(&mut script, "log-level", "debug")?;
+        assert_eq!(entrypoint_cmd_env(&script).2, ["ETCD_LOG_LEVEL=debug"]);
+
+        let mut with_file = source(&["etcd"], &["--config-file=/etcd.yaml"], &[]);
+        assert!(set(&mut with_file, "log-level", "debug").is_err());
         Ok(())
     }
 

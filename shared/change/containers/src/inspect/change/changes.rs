@@ -53,7 +53,7 @@ pub fn parse_name(text: &str) -> Result<String, InspectError> {
 }
 
 /// Changes the arguments, environment and labels in the inspect data, and returns the changes.
-/// Fails if an argument or variable does not exist.
+/// Fails if an argument or variable does not exist, and cannot be added.
 pub fn change_source(
     source: &mut InspectSource,
     changes: &Changes,
