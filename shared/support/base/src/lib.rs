@@ -9,6 +9,7 @@ pub mod log;
 pub mod plugin;
 mod powershell;
 pub mod retry;
+pub mod secret;
 pub mod shell;
 pub mod stamp;
 pub mod stop_flag;

@@ -2,6 +2,8 @@
 
 //! Builds the command that resets an RKE2 or k3s cluster to one member. It omits secrets, as it is printed.
 
+use base::secret::is_secret;
+
 use super::{RancherServer, SettingSource};
 
 /// The command line to run as root, and what was left out of it.
@@ -64,13 +66,12 @@ fn is_join_token(name: &str) -> bool {
 
 /// Whether the value of this flag or variable is always secret.
 pub(super) fn is_credential(name: &str) -> bool {
-    let endings = ["token", "secret", "password", "-key", "vpn-auth"];
-    is_join_token(name) || endings.iter().any(|end| setting_name(name).ends_with(end))
+    is_join_token(name) || is_secret(name)
 }
 
 /// Whether the value has a URL with a user, or passes a possible secret on to another component.
 fn holds_credential(name: &str, value: &str) -> bool {
-    let words = ["token", "secret", "password"];
-    let mentions_secret = words.iter().any(|word| value.to_lowercase().contains(word));
+    // The value of `--etcd-arg` and its like is `NAME=VALUE`, whose value can have further settings.
+    let mentions_secret = value.split(['=', ',']).any(is_secret);
     value.contains('@') || (name.ends_with("-arg") && mentions_secret)
 }

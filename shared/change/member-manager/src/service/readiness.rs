@@ -41,14 +41,14 @@ impl ServiceManager {
     }
 }
 
-/// Indents and shortens log lines. Drops control characters, and lines that may reveal the cluster's token.
+/// Indents, shortens and masks log lines. Drops control characters, and lines that may reveal the cluster's token.
 fn format_log_lines(lines: &[String]) -> String {
     let shown = lines
         .iter()
         .filter(|line| !line.to_lowercase().contains("token"));
-    let shown = shown.map(|line| line.chars().filter(|c| !c.is_control()).take(200));
+    let shown = shown.map(|line| etcd_logs::sanitize(&line.replace(char::is_control, "")));
     shown
-        .map(|line| format!("  {}\n", String::from_iter(line)))
+        .map(|line| format!("  {}\n", String::from_iter(line.chars().take(200))))
         .collect()
 }
 

@@ -3,39 +3,15 @@
 //! Removes secrets and terminal control characters from text before it is printed.
 
 use base::human::controls_terminal;
+use base::secret::is_secret;
 
 /// The longest piece of a log line that is shown, in characters.
 const MAX_SHOWN_CHARS: usize = 400;
 
-/// Names whose values are never shown, compared in lower case.
-const SECRET_NAMES: &[&str] = &[
-    "password",
-    "passwd",
-    "secret",
-    "authorization",
-    "bearer",
-    "private-key",
-    "access-key",
-    "secret-key",
-    // etcd 3.4 logs the token that it rejects.
-    "auth token",
-    // etcdctl accepts `--user NAME:PASSWORD`.
-    "--user",
-    // A token of k3s or RKE2, as a flag or in the form `K10HASH::server:PASSWORD`.
-    "--token",
-    "--agent-token",
-    "::server",
-    "::node",
-];
-
-/// Settings that end in `token` but are not secret. All peers know `initial-cluster-token`, and
-/// `auth-token` holds a token type and key paths (server/etcdmain/help.go).
-const PUBLIC_TOKENS: &[&str] = &["initial-cluster-token", "auth-token"];
-
 /// Redacts a setting's value. `name` is its flag without the leading dashes. Any name that suggests a secret
 /// hides the whole value, because images add their own settings, such as Bitnami's `ETCD_ROOT_PASSWORD`.
 pub fn redact_setting(name: &str, value: &str) -> String {
-    if is_secret_setting(name) && !value.is_empty() {
+    if is_secret_setting(name) && !value.is_empty() || is_login(name, value) {
         return "[removed]".to_owned();
     }
     hide_secret_values(&hide_user_info(value))
@@ -83,10 +59,9 @@ pub(crate) fn hide_user_info(text: &str) -> String {
 
 /// Removes the value after `password=`, `"secret":` and the like.
 fn hide_secret_values(text: &str) -> String {
-    let lower = text.to_ascii_lowercase();
     let mut out = String::with_capacity(text.len());
     let mut processed_bytes = 0;
-    while let Some(value_start) = next_secret_value(&lower, processed_bytes) {
+    while let Some(value_start) = next_secret_value(text, processed_bytes) {
         let before_value = text.get(processed_bytes..value_start);
         let Some((before_value, value)) = before_value.zip(text.get(value_start..)) else {
             break;
@@ -117,25 +92,85 @@ fn closing_quote(value: &str, quote: char) -> Option<usize> {
 }
 
 /// Returns the offset at which the value of the next secret begins. The search starts at `from`.
-fn next_secret_value(lower: &str, from: usize) -> Option<usize> {
-    let rest = lower.get(from..)?;
-    let occurrences = SECRET_NAMES.iter().flat_map(|it| rest.match_indices(it));
-    let values = occurrences.filter_map(|(start, name)| value_after_name(rest, start + name.len()));
-    values.map(|value| lower.len() - value.len()).min()
+fn next_secret_value(text: &str, from: usize) -> Option<usize> {
+    let mut start = from;
+    loop {
+        start += text.get(start..)?.find(is_name_char)?;
+        let (before, rest) = text.split_at_checked(start)?;
+        let (name, after) = rest.split_at(rest.find(|c| !is_name_char(c)).unwrap_or(rest.len()));
+        start += name.len();
+        if let Some(value) = value_after_name(text, start)
+            && (names_secret(before, name, after) || is_login(name, value))
+        {
+            return Some(text.len() - value.len());
+        }
+    }
+}
+
+fn is_name_char(c: char) -> bool {
+    c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.')
+}
+
+/// Applies [`is_secret`] to a word of a log line, where not every word before a colon is a name.
+fn names_secret(before: &str, name: &str, after: &str) -> bool {
+    let previous_word = before
+        .rsplit(|c| !is_name_char(c))
+        .find(|it| !it.is_empty());
+    let previous_word = previous_word.unwrap_or_default();
+    let has_port = after
+        .strip_prefix(':')
+        .is_some_and(|it| it.starts_with(|c: char| c.is_ascii_digit()));
+    match name.to_ascii_lowercase().as_str() {
+        // etcdctl accepts `--user NAME:PASSWORD`.
+        "--user" => true,
+        // A token of k3s or RKE2 has the form `K10HASH::server:PASSWORD`.
+        "server" | "node" => before.ends_with("::"),
+        // etcd logs `"variable-name":"NAME","variable-value":"VALUE"`.
+        "variable-value" => is_secret(previous_word),
+        // Alone, this is a key in the database or the path of a TLS key.
+        "key" | "--key" => {
+            ["secret", "access", "private", "api"].contains(&&*previous_word.to_ascii_lowercase())
+                && before.ends_with(' ')
+        }
+        // The errors of etcd's package `auth` begin like this.
+        "auth" if after.starts_with(": ") => false,
+        // This is the end of a path in an error, or a host.
+        _ if after.starts_with(':') && before.ends_with('/') || has_port && name.contains('.') => {
+            false
+        }
+        _ => is_secret(name),
+    }
+}
+
+/// Whether `value` begins with `NAME:PASSWORD` for a setting such as `ETCDCTL_USER`.
+fn is_login(name: &str, value: &str) -> bool {
+    let last_word = name.rsplit(['-', '_', '.']).next().unwrap_or_default();
+    // Kubernetes logs users such as `system:node:n1`.
+    last_word.eq_ignore_ascii_case("user")
+        && last_word != name
+        && value.trim_start_matches(is_name_char).starts_with(':')
 }
 
 /// Returns the rest of `text` from the value that follows a secret's name, as in `"password": "VALUE"`.
 fn value_after_name(text: &str, name_end: usize) -> Option<&str> {
     let (before, after) = text.split_at_checked(name_end)?;
     let after_quote = after.trim_start_matches(['\\', '"', '\'']);
-    let after_separator = match after_quote.strip_prefix(['=', ':']) {
+    let after_separator = match after_quote.trim_prefix(' ').strip_prefix(['=', ':']) {
         Some(rest) => rest,
         None => separate_flag_value(before, after)?,
     };
     let value = after_separator.trim_start_matches([' ', '\\', '"', '\'']);
     // In an Authorization header, the secret follows the name of the scheme.
-    let value = value.trim_start_matches("bearer ");
-    Some(value.trim_start_matches("basic "))
+    match value.split_once(' ') {
+        Some((scheme, rest))
+            if ["bearer", "basic"]
+                .iter()
+                .any(|it| scheme.eq_ignore_ascii_case(it)) =>
+        {
+            Some(rest)
+        }
+        _ => Some(value),
+    }
 }
 
 /// Returns the text that starts at VALUE in `--password VALUE` or `"--password","VALUE"`. `before`
@@ -147,17 +182,15 @@ fn separate_flag_value<'t>(before: &str, after: &'t str) -> Option<&'t str> {
         .strip_prefix(' ')
         .or_else(|| after.strip_prefix("\",\""))?
         .trim_start();
-    let flag = before
-        .rsplit(|c: char| !c.is_ascii_alphanumeric() && c != '-')
-        .next()?;
+    let flag = before.rsplit(|c| !is_name_char(c)).next()?;
     let is_value = !value.starts_with("--") && !PROSE.iter().any(|word| value.starts_with(word));
     (flag.starts_with("--") && is_value).then_some(value)
 }
 
+/// `name` is a flag of etcd without the leading dashes.
 pub fn is_secret_setting(name: &str) -> bool {
-    let name = name.to_ascii_lowercase();
-    SECRET_NAMES.iter().any(|secret| name.contains(secret))
-        || name.ends_with("token") && !PUBLIC_TOKENS.contains(&name.as_str())
+    // This one holds a token type and key paths (server/etcdmain/help.go).
+    name != "auth-token" && is_secret(name)
 }
 
 #[cfg(test)]
@@ -192,12 +225,60 @@ mod tests {
     }
 
     #[test]
+    fn a_name_is_masked_by_its_words_with_any_separator_or_case() {
+        for name in [
+            "K3S_TOKEN",
+            "RKE2_TOKEN",
+            "AWS_SECRET_ACCESS_KEY",
+            "AWS_SESSION_TOKEN",
+            "ETCD_S3_SECRET_KEY",
+            "--etcd-s3-access-key",
+            "s3.accessKeyId",
+            "sessionToken",
+            "Secret Key",
+            "invalid auth token",
+        ] {
+            for form in ["'N=V' is not a flag", r#"{"N":"V"}"#, "N: V", "N = V"] {
+                let line = |value| form.replace('V', value).replacen('N', name, 1);
+                assert_eq!(sanitize(&line("hunter2")), line("[removed]"));
+            }
+        }
+        for line in [
+            r#"{"variable-name":"ETCD_DISCOVERY_PASSWORD","variable-value":"hunter2"}"#,
+            "ETCDCTL_USER=root:hunter2",
+            "K10abc::server:hunter2",
+            "--session_token hunter2",
+        ] {
+            assert!(!sanitize(line).contains("hunter2"), "{line}");
+        }
+    }
+
+    #[test]
+    fn what_a_diagnosis_needs_is_not_masked() {
+        for line in [
+            "--initial-cluster-token=prod --key-file /pki/a.key --client-cert-auth=true",
+            r#"{"variable-name":"ETCD_INITIAL_CLUSTER_TOKEN","variable-value":"prod"}"#,
+            r#"{"request":"key:\"/registry/secrets/a/b\" limit:1","user":"system:admin"}"#,
+            "cert = /pki/a.crt, key = /pki/a.key, client-cert-auth = true",
+            "open /var/lib/rancher/k3s/server/token: no such file",
+            "dial tcp auth.example.com:2379: refused",
+            "auth: user name is empty",
+        ] {
+            assert_eq!(sanitize(line), line);
+        }
+    }
+
+    #[test]
     fn a_settings_name_tells_whether_its_value_is_secret() {
         for (name, value, want) in [
             ("root-password", "hunter2", "[removed]"),
             ("discovery-password", "hunter2", "[removed]"),
             ("s3-secret-key", "hunter2", "[removed]"),
             ("discovery-token", "hunter2", "[removed]"),
+            ("s3-access_key", "hunter2", "[removed]"),
+            ("discovery-user", "root:hunter2", "[removed]"),
+            ("auth-token", "simple", "simple"),
+            ("client-cert-auth", "true", "true"),
             ("root-password", "", ""),
             (
                 "endpoints",

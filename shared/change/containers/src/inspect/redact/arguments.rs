@@ -2,8 +2,9 @@
 
 //! Finds the words of a command line that hold a secret, from the program and the option before each word.
 
+use base::secret::is_secret;
+
 use super::MASK;
-use super::names::is_secret;
 use super::text::{mask_header, mask_user};
 
 /// The short password options of programs that health checks and backups commonly run. Other

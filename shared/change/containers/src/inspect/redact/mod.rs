@@ -3,7 +3,6 @@
 //! Masks secrets in redacted commands and in all messages.
 
 mod arguments;
-mod names;
 mod request;
 mod text;
 mod value;

@@ -4,11 +4,11 @@
 
 use std::collections::BTreeSet;
 
+use base::secret::is_secret;
 use serde_json::Value;
 
 use super::MASK;
 use super::arguments::{ArgumentScanner, ExpectedWord, expected_after};
-use super::names::is_secret;
 use super::value::mask_json;
 
 /// Limits recursion into nested text, so that no input can overflow the stack.

@@ -2,11 +2,11 @@
 
 //! Masks secrets in the JSON values of inspect data.
 
+use base::secret::is_secret;
 use serde_json::{Map, Value, json};
 
 use super::MASK;
 use super::arguments::{ArgumentScanner, ExpectedWord};
-use super::names::is_secret;
 use super::text::{mask_nested, mask_user};
 
 /// Masks the secrets in an environment entry of the form `NAME=value`.

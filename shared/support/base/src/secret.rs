@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Decides from the name of a variable, label or option whether its value is a secret.
 
-/// Substrings that mark a name's value as a secret.
+/// Substrings that mark a name's value as a secret. They can span whole words, as in `API_KEY_ID`.
 const SECRET_SUBSTRINGS: &[&str] = &[
     "password",
     "passwd",
@@ -13,12 +13,8 @@ const SECRET_SUBSTRINGS: &[&str] = &[
     "secret",
     "token",
     "apikey",
-    "api_key",
-    "api-key",
     "accesskey",
-    "access_key",
     "privatekey",
-    "private_key",
     "credential",
     "bearer",
     "jwt",
@@ -51,9 +47,21 @@ const NOT_PASSWORDS: &[&str] = &["askpass", "bypass", "compass", "multipass", "o
 /// A name that ends with one of these words holds a location instead of a secret.
 const LOCATION_WORDS: &[&str] = &["file", "path", "dir", "folder"];
 
+/// The ends of the names of etcd's and Kubernetes' settings that have a marker, but no secret.
+const PUBLIC_ENDINGS: &[&[&str]] = &[
+    &["initial", "cluster", "token"],
+    &["client", "cert", "auth"],
+    &["token", "ttl"],
+    &["secrets", "encryption"],
+    &["secrets", "encryption", "provider"],
+    &["enable", "bootstrap", "token", "auth"],
+    &["anonymous", "auth"],
+    &["authorization", "mode"],
+];
+
 /// Whether `name` has one of the markers above or a word that ends in "pw" or "pass", or its last word is
 /// "key". Locations, such as `PASSWORD_FILE` and the shell's `PWD`, are not secrets.
-pub(super) fn is_secret(name: &str) -> bool {
+pub fn is_secret(name: &str) -> bool {
     let spaced = split_camel_case(name);
     let words: Vec<&str> = spaced
         .split(|c: char| !c.is_alphabetic())
@@ -62,10 +70,16 @@ pub(super) fn is_secret(name: &str) -> bool {
     let last = words.last().copied().unwrap_or_default();
     let name = name.to_lowercase();
     let is_working_directory = matches!(name.as_str(), "pwd" | "oldpwd");
-    if LOCATION_WORDS.contains(&last) || is_working_directory {
+    let is_public = PUBLIC_ENDINGS.iter().any(|it| words.ends_with(it));
+    if LOCATION_WORDS.contains(&last) || is_working_directory || is_public {
         return false;
     }
-    SECRET_SUBSTRINGS.iter().any(|part| name.contains(part))
+    // A marker must not begin inside one word and end in the next, as "pwd" would in `http-wd`.
+    let starts_word =
+        |part: &str| (0..words.len()).any(|at| words[at..].concat().starts_with(part));
+    SECRET_SUBSTRINGS
+        .iter()
+        .any(|part| name.contains(part) || starts_word(part))
         || words.iter().any(|word| SECRET_WORDS.contains(word))
         || words.iter().any(|word| {
             word.ends_with("pw") || (word.ends_with("pass") && !NOT_PASSWORDS.contains(word))
@@ -114,6 +128,9 @@ mod tests {
             "--requirepass",
             "traefik.http.middlewares.x.basicauth.users",
             "sig",
+            "K3S_TOKEN",
+            "AWS_ACCESS_KEY_ID",
+            "api.key.primary",
         ] {
             assert!(is_secret(name), "{name}");
         }
@@ -130,6 +147,8 @@ mod tests {
             "tokenPath",
             "MONKEY",
             "--stop-signal",
+            "ETCD_INITIAL_CLUSTER_TOKEN",
+            "--peer-client-cert-auth",
             "",
         ] {
             assert!(!is_secret(name), "{name}");
