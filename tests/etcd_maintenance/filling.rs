@@ -115,20 +115,17 @@ pub fn fill_until_warned(lab: &Lab) {
             "env -u NO_COLOR CLICOLOR_FORCE=1 COLUMNS=110 KUBECONFIG={} {command}",
             config.display()
         ));
-        // A picture does not wrap long lines as a terminal does.
-        let folded = screen
-            .stdout
-            .replace(" | xargs", " |\n      xargs")
-            .replace(" -o jsonpath='{.items", " \\\n      -o jsonpath='{.items");
         std::fs::write(
             path,
-            anstyle_svg::Term::new().render_svg(&format!("$ {command}\n{folded}")),
+            anstyle_svg::Term::new().render_svg(&format!("$ {command}\n{}", screen.stdout)),
         )
         .unwrap();
     }
     drop((creator, rewriter));
     assert!(!data.has_alarm());
-    for command in commands(&text).filter(|it| !it.contains(" delete ")) {
+    for command in commands(&text) {
+        // Nothing shows that the scans are unused.
+        assert!(!command.contains(" delete "), "{command}");
         let output = user.run(command);
         assert!(output.stdout.contains("scan-") || output.stdout.contains("route-sync"));
     }
@@ -141,22 +138,15 @@ pub fn fill_until_warned(lab: &Lab) {
         assert!(found["compact_revision"].as_i64() > Some(0));
         assert_counted(&found, &data, "/registry/example.com/scans/");
     }
-    user.expect(
-        commands(&text).find(|it| it.contains(" delete ")).unwrap(),
-        0,
-        &["deleted"],
-    );
+    kubectl("delete scans.example.com -n security --all --wait=false");
 
     std::fs::write(user.file("dump"), "x".repeat(900_000)).unwrap();
-    kubectl("create configmap dump-settings --field-manager helm");
     for number in 0..8 {
         kubectl(&format!("create configmap dump-{number} --from-file dump"));
     }
     let text = user.expect_health("top --sample 0", 3, &["configmaps in namespace default"]);
-    user.expect(commands(&text).last().unwrap(), 0, &["deleted"]);
-    let left = kubectl("get configmaps");
-    assert!(left.contains("routes") && left.contains("dump-settings"));
-    assert_eq!(left.matches("dump-").count(), 1);
+    assert!(commands(&text).all(|it| !it.contains(" delete ")));
+    kubectl("delete configmap dump-0 dump-1 dump-2 dump-3 dump-4 dump-5 dump-6 dump-7");
     kubectl("delete events -n security --all --wait=false");
     let watches = lab::Run::new("pgrep").args(["-f", "^etcdctl .*watch --interactive"]);
     assert!(!watches.try_it(), "a watch is still running in a pod");

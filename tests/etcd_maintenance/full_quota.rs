@@ -60,9 +60,16 @@ pub fn follow_printed_commands(lab: &Lab) {
     let [old, new] = [QUOTA_BYTES, 2 * QUOTA_BYTES].map(|bytes| bytes.to_string());
     assert_eq!(manifests(), before.map(|text| text.replace(&old, &new)));
 
-    let mut commands = lab::printed_commands(&result);
-    let delete = commands.find(|it| it.contains(" delete ")).unwrap();
-    assert!(report.contains(delete) && refusal.contains(delete));
+    // Nothing shows that the scans are unused, so the user has to decide.
+    for text in [&report, &refusal, &result] {
+        assert!(
+            lab::printed_commands(text).all(|it| !it.contains(" delete ")),
+            "{text}"
+        );
+    }
+    let top = lab::printed_commands(&result).find(|it| it.contains(" top"));
+    user.expect(top.unwrap(), 3, &[RESOURCE]);
+    let delete = format!("kubectl {config} delete {RESOURCE} -n {NAMESPACE} --all --wait=false");
     user.expect(&format!("{delete} > deleted"), 0, &[]);
     user.expect(
         &format!("kubectl {config} get {RESOURCE} -n {NAMESPACE}"),

@@ -259,21 +259,11 @@ impl ClusterView<'_> {
 
     /// How to keep the new quota from filling up too.
     pub fn after_raising_quota(&self, contents: Option<&Contents>) -> Remedy {
-        // These methods can reach an etcd other than that of kubectl's current context.
-        let check = match self.observation.access.via {
-            Via::Endpoints | Via::Docker | Via::Local | Via::Ssh => {
-                " Check first that kubectl points at this cluster."
-            }
-            _ => "",
-        };
         match contents.filter(|it| !it.delete.is_empty()) {
             Some(contents) => Remedy::new(
                 Need::Attention,
                 [],
-                format!(
-                    "Next, stop whatever creates the objects that fill the database, and delete \
-                         them only if you need none of them.{check}"
-                ),
+                "Next, stop whatever creates the events that fill the database, and delete them.",
                 contents.delete.iter().cloned().map(Command::from),
             ),
             None => Remedy::new(

@@ -120,7 +120,7 @@ impl Report {
         dominates || bytes >= quota / 4 || fills_quota_soon
     }
 
-    /// Reports the resource that accumulates the most data, with the commands that delete it.
+    /// Reports the resource that accumulates the most data, with the commands that delete it if it is disposable.
     fn accumulation(&self) -> Option<WeightedConclusion> {
         let weight = |group: &KeyGroupUsage| {
             let growth = (self.growth_per_second(group) * HISTORY_SECONDS) as u64;
@@ -149,17 +149,13 @@ impl Report {
         let name = &resource.total.name;
         // A delete command needs the namespace, which the API server's metrics do not show.
         if resource.is_kubernetes && self.source != Source::ApiServer {
-            // Without a dominant namespace, take those with the same creator and at least 1% of the weight.
+            // Without a dominant namespace, take those with at least 1% of the weight.
             let namespaces = resource.namespaces.iter().filter(|group| match namespace {
                 Some(namespace) => group.name == namespace,
-                None => group.creator == usage.creator && weight(group) >= weight(usage) / 100,
+                None => weight(group) >= weight(usage) / 100,
             });
             for group in namespaces.take(MAX_DELETE_COMMANDS) {
-                let command = kubectl::delete(name, Some(&group.name), group);
-                result.delete.extend(command);
-            }
-            if resource.namespaces.is_empty() {
-                result.delete.extend(kubectl::delete(name, None, usage));
+                result.delete.extend(kubectl::delete(name, &group.name));
             }
         }
         Some((weight(&resource.total), result))

@@ -25,7 +25,7 @@ impl Report {
             text: Vec::from_iter(conclusions().map(|conclusion| conclusion.text.as_str()))
                 .join(" "),
             delete: conclusions()
-                .flat_map(|conclusion| conclusion.delete_commands(flags))
+                .flat_map(|conclusion| self.delete_commands(conclusion, flags))
                 .collect(),
         }
     }

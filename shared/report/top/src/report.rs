@@ -14,6 +14,9 @@ pub struct Report {
     pub source: Source,
     /// The path, the member's name or the API server's URL.
     pub source_name: String,
+    /// The kubeconfig context that is known to describe the cluster that was read.
+    #[serde(skip)]
+    pub context: Option<String>,
     pub quota_bytes: Option<u64>,
     pub file_bytes: Option<u64>,
     pub current_bytes: Option<u64>,
@@ -149,7 +152,7 @@ pub struct Conclusion {
     /// The commands to run next.
     #[serde(default)]
     pub commands: Vec<String>,
-    /// The commands that delete the accumulated objects, if they can be selected.
+    /// The commands that delete the accumulated objects, if those are known to be disposable.
     pub delete: Vec<String>,
 }
 

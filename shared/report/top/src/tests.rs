@@ -294,28 +294,35 @@ fn each_usage_pattern_gets_its_cause() {
 }
 
 #[test]
-fn a_deletion_is_printed_only_for_objects_that_can_be_selected() {
-    let flags = ["--context c".to_owned(), "--ssh host".to_owned()];
-    let delete = |prefix| {
-        build_report(prefix, 300, MIB, 0, 0, &[])
-            .conclusion
-            .delete_commands(&flags)
-            .concat()
+fn a_deletion_is_printed_only_for_disposable_objects_and_names_the_context() {
+    let delete = |prefix, context: Option<&str>, flags: &[&str]| {
+        let mut report = build_report(prefix, 300, MIB, 0, 0, &[]);
+        assert_eq!(report.conclusion.kind, Cause::Accumulation);
+        report.context = context.map(str::to_owned);
+        let flags = Vec::from_iter(flags.iter().map(|it| (*it).to_owned()));
+        let advice = report.contents(&flags).delete;
+        report.add_flags(&flags);
+        assert_eq!(advice, report.conclusion.delete);
+        advice.concat()
     };
-    assert_eq!(
-        delete("a.io/scans/n/"),
-        r#"kubectl --context c get scans.a.io -n n -o jsonpath='{.items[?(@.metadata.managedFields[0].manager=="scanner")].metadata.name}' | xargs -r kubectl --context c delete scans.a.io -n n --wait=false"#
-    );
-    assert!(delete("secrets/n/token-").contains("| grep '^token-' | xargs"));
+    for flags in [&[][..], &["--context 'a b'", "--ssh host"]] {
+        assert_eq!(
+            delete("events/n/", Some("a b"), flags),
+            "kubectl --context 'a b' delete events -n n --all --wait=false"
+        );
+        assert_eq!(delete("events/n/", None, flags), "");
+    }
     for prefix in [
-        "secrets/n/",
-        "secrets/n/sh.helm.release.v1.a-",
+        "longhorn.io/volumes/n/pvc-",
+        "secrets/n/token-",
+        "configmaps/n/dump-",
+        "jobs/n/backup-",
         "minions/a-",
-        "a.io/scans/$(id)/",
-        "a.io/scans/-A/",
-        "apiextensions.k8s.io/customresourcedefinitions/a-",
+        "a.io/events/n/",
+        "events/$(id)/",
+        "events/-A/",
     ] {
-        assert_eq!(delete(prefix), "");
+        assert_eq!(delete(prefix, Some("c"), &[]), "", "{prefix}");
     }
 }
 

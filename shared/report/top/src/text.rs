@@ -216,7 +216,8 @@ impl Screen<'_> {
             |shell_line: &String| format!("{prompt} {}", Style::Heading.paint(shell_line));
         lines.extend(conclusion.commands.iter().map(command));
         if !conclusion.delete.is_empty() {
-            let advice = "If these objects are not needed, save a snapshot, stop their writer and delete them:";
+            let advice =
+                "Events expire anyway. To free their space now, stop their writer and delete them:";
             lines.extend(self.wrap(advice, 2).iter().map(|line| format!("  {line}")));
             lines.extend(conclusion.delete.iter().map(command));
         }

@@ -11,4 +11,4 @@ mod source;
 pub use contents::add_database_contents;
 pub(crate) use member::{MemberReader, is_compacted};
 pub(crate) use source::choose_member;
-pub use source::read_cluster;
+pub use source::{context_that_was_read, read_cluster};

@@ -9,7 +9,7 @@ use base::error::{Kind, ShownError};
 use diagnosis::view::ClusterView;
 use etcd_api::{Endpoint, EtcdClient};
 use futures_util::future::{LocalBoxFuture, try_join};
-use kubernetes::{KubeLogin, metrics_page};
+use kubernetes::{KubeLogin, current_context, metrics_page};
 use model::{AlarmKind, Observation, Via};
 use top::{Report, Source, Tally};
 
@@ -57,6 +57,15 @@ pub fn read_cluster(
     })
 }
 
+/// The kubeconfig context, if it is what selected the cluster. Endpoints, engines and nodes that the user has
+/// named can belong to any cluster, also beside `--context`.
+pub fn context_that_was_read(settings: &Settings, via: Via) -> Option<String> {
+    if !settings.is_selected_by_context(via) {
+        return None;
+    }
+    Some(current_context(&kube_options(settings)).ok()??.name)
+}
+
 /// Scans one member. Clears `may_fall_back` once a failure must not fall back to the API server.
 async fn from_member(
     settings: &Settings,
@@ -67,6 +76,7 @@ async fn from_member(
     let access = open(settings.clone()).await?;
     // The etcd on this machine need not belong to the kubeconfig's cluster.
     *may_fall_back &= access.report.via != Via::Local;
+    let context = context_that_was_read(settings, access.report.via);
     let (dialer, etcdctl) = (access.dialer()?, access.etcdctl.clone());
     let login = access.login.clone();
     let options = ObserveOptions {
@@ -80,6 +90,7 @@ async fn from_member(
         observation = observe(access, &ObserveOptions::default()).await?;
     }
     let (endpoint, mut report) = choose_member(&observation)?;
+    report.context = context;
     // etcd can be reached, so a later failure is an error, which the metrics would hide.
     *may_fall_back = false;
     let connect = async |dialer: &etcd_api::Dialer| {

@@ -43,7 +43,10 @@ impl Step<Defrag> for Analyze {
             stopped = context.until_stopped() => return Err(stopped.into()),
         };
         match report {
-            Ok(report) => {
+            Ok(mut report) => {
+                // A snapshot does not tell where it came from.
+                let (settings, via) = (context.cluster.settings(), defrag.observation.access.via);
+                report.context = cluster::top::context_that_was_read(settings, via);
                 let contents = report.contents(&context.options.access_flags);
                 // Print this now, because there is no final report if a later step fails.
                 context.note(&format!("cause: {}", contents.text));
