@@ -9,7 +9,7 @@ use std::io::{self, BufWriter, Read, Write as _};
 use std::path::Path;
 
 use base::human::human_bytes;
-use cli::system::{free_bytes, private_file};
+use cli::system::{DiskSpace, RESERVED_PERCENT, private_file};
 use flate2::read::DeflateDecoder;
 use rawzip::{CompressionMethod, FileReader, ZipArchive, ZipArchiveEntryWayfinder};
 
@@ -75,7 +75,7 @@ pub(crate) fn extract(
         to,
         space: FreeSpace {
             directory,
-            free: free_bytes(directory)?,
+            disk: DiskSpace::of(directory)?,
         },
         entries: 0,
         has_snapshot: false,
@@ -208,8 +208,8 @@ impl Contents<'_> {
         self.space.check(declared_bytes(head).unwrap_or_default())?;
         let limit = self
             .space
-            .free
-            .map_or(MAX_BYTES, |free| free.min(MAX_BYTES));
+            .disk
+            .map_or(MAX_BYTES, |disk| disk.free_bytes.min(MAX_BYTES));
         let mut to = BufWriter::with_capacity(1 << 20, &mut *self.to);
         // One byte beyond the limit is enough to make the check fail.
         let mut contents = head.chain(rest).take(limit + 1);
@@ -244,17 +244,17 @@ fn check_size_limit(bytes: u64) -> io::Result<()> {
 /// The bytes that are free in the directory that receives the snapshot, if the system reports them.
 struct FreeSpace<'a> {
     directory: &'a Path,
-    free: Option<u64>,
+    disk: Option<DiskSpace>,
 }
 
 impl FreeSpace<'_> {
     fn check(&self, bytes: u64) -> io::Result<()> {
         check_size_limit(bytes)?;
-        match self.free.filter(|free| *free < bytes) {
-            Some(free) => Err(io::Error::other(format!(
-                "the snapshot needs at least {}, but only {} is free in \"{}\"",
+        match self.disk.filter(|disk| disk.shortfall(bytes).is_some()) {
+            Some(disk) => Err(io::Error::other(format!(
+                "the snapshot needs at least {}, but only {} is free in \"{}\", and {RESERVED_PERCENT}% of that disk must stay free",
                 human_bytes(bytes.cast_signed()),
-                human_bytes(free.cast_signed()),
+                human_bytes(disk.free_bytes.cast_signed()),
                 self.directory.display()
             ))),
             None => Ok(()),

@@ -6,6 +6,7 @@ mod node_snapshot;
 mod prepare;
 mod retire;
 mod snapshot;
+mod snapshot_space;
 
 use async_trait::async_trait;
 use base::shell::quote;
@@ -25,7 +26,8 @@ pub(crate) use retire::{
     RemoveMembers, SetAside, Stop, clear_removal, disarm_stale_alarms, remove_member,
     request_removal,
 };
-pub(crate) use snapshot::{Snapshot, check_space, save_snapshot};
+pub(crate) use snapshot::{Snapshot, save_snapshot};
+pub(crate) use snapshot_space::check_space;
 
 /// How long a member may take to become healthy again, for example after an election.
 const SETTLE_SECONDS: u32 = 15;

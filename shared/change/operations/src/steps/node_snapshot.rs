@@ -4,12 +4,15 @@
 
 use std::sync::Arc;
 
+use cli::system::DiskSpace;
 use cluster::access::{DiscoveredNode, running_servers};
 use engine::Context;
 use etcd_api::EtcdClient;
 use futures_util::future::join_all;
 use machine::{Download, Machine, SLOW_ROUND_TRIP};
 use node_helper::Outcome;
+
+use super::snapshot_space::lack_of_room;
 
 /// A smaller database takes less time to download than the inspector takes to upload.
 const MIN_COMPRESSED_BYTES: u64 = 4 << 20;
@@ -160,17 +163,29 @@ impl NodeEtcdctl {
             .map_err(|error| error.to_string())?;
         // The directory may be on etcd's disk, where a defragmentation needs room for a second database.
         let needed = 2 * database_bytes + SPARE_BYTES;
-        match node_helper::parse(&String::from_utf8_lossy(&output.stdout)).as_deref() {
-            Ok([Outcome::Space { free_bytes, .. }]) if *free_bytes >= needed => {
-                self.machine
-                    .inspect(&self.command(&["save-snapshot", path]))
-                    .await
-            }
-            _ => Err(format!(
-                "{directory:?} on {} needs {} MB of free space",
-                self.machine.name(),
-                needed / 1_000_000
-            )),
+        let place = format!("{directory:?} on {}", self.machine.name());
+        let disk = match node_helper::parse(&String::from_utf8_lossy(&output.stdout)).as_deref() {
+            Ok(
+                &[
+                    Outcome::Space {
+                        free_bytes,
+                        total_bytes,
+                        ..
+                    },
+                ],
+            ) => DiskSpace {
+                free_bytes,
+                total_bytes,
+            },
+            _ => return Err(format!("the free space of {place} cannot be read")),
+        };
+        if let Some(reason) = lack_of_room(&place, disk, needed) {
+            return Err(format!(
+                "{reason}. Earlier runs have named their snapshots there etcd-*.db"
+            ));
         }
+        self.machine
+            .inspect(&self.command(&["save-snapshot", path]))
+            .await
     }
 }

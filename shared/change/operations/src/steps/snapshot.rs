@@ -11,10 +11,10 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use base::plugin::Plugin;
 use base::shell::quote;
-use cli::system::{create_private_dir, free_bytes, private_file, sync_dir};
+use cli::system::{create_private_dir, private_file, sync_dir};
 use diagnosis::view::MemberView;
 use engine::journal::Event;
-use engine::{Context, Failure, Step, StepId, StepText, refuse};
+use engine::{Context, Failure, Kind, Step, StepId, StepText, refuse};
 use etcd_api::EtcdClient;
 
 use etcd_files::{DbReport, SnapshotSum, SnapshotVerifier, Verdict, check_streamed};
@@ -23,6 +23,7 @@ use tokio::sync::mpsc;
 
 use super::ClusterOperation;
 use super::node_snapshot::{NodeEtcdctl, size_to_compress};
+use super::snapshot_space::{MB, check_space};
 
 /// How long a member may take to send the next part of the stream.
 const PART_DEADLINE: Duration = Duration::from_secs(120);
@@ -30,9 +31,7 @@ const PART_DEADLINE: Duration = Duration::from_secs(120);
 const QUEUED_PARTS: usize = 256;
 /// About 32 MiB.
 const PARTS_PER_SYNC: usize = 1024;
-const MB: u64 = 1_000_000;
-/// The space that must remain free after the snapshot is written.
-const SPARE_BYTES: u64 = 16 * MB;
+const BYTES_PER_SPACE_CHECK: u64 = 32 * MB;
 
 /// Takes a snapshot of the most advanced healthy member.
 pub struct Snapshot {
@@ -153,7 +152,22 @@ impl<O: ClusterOperation> Step<O> for Snapshot {
         // The name depends only on the run, so a resumed run removes the file that a killed process left.
         let partial = directory.join(format!("etcd-{}.db.part", context.lock_holder.run));
         let _ = fs::remove_file(&partial);
-        check_space(&directory, source.database_bytes())?;
+        if let Err(mut failure) = check_space(&directory, source.database_bytes()) {
+            // A full disk here must not keep a cluster from accepting writes, if other members have the data.
+            let is_optional = context.run().operation == Kind::Defrag
+                && candidate.view.has_nospace_alarm()
+                && candidate.view.quorum.voters > 1;
+            if is_optional && context.options.overrides(RefusalId::NoSnapshot) {
+                context.warn("no snapshot is saved, because there is no room for it");
+                return Ok(());
+            }
+            if is_optional && let Failure::Refused(refusals) = &mut failure {
+                for refusal in refusals {
+                    refusal.remedy += " To clear the alarm without a snapshot, which gives up the old revisions, use `defrag --even-if-no-snapshot`.";
+                }
+            }
+            return Err(failure);
+        }
         operation.before_snapshot().await?;
         let from = source.label().to_owned();
 
@@ -272,8 +286,14 @@ async fn receive(
     let (parts, received) = mpsc::channel(QUEUED_PARTS);
     let writer = tokio::task::spawn_blocking(move || write_parts(&file, received));
     let transfer = async move {
+        let mut next_space_check = 0;
         while let Some((bytes, remaining)) = next().await? {
             context.check_stop()?;
+            // Only the stream tells the exact size, and other programs write to the disk meanwhile.
+            if progress.position() >= next_space_check {
+                check_space(to.parent().unwrap_or(to), bytes.len() as u64 + remaining)?;
+                next_space_check = progress.position() + BYTES_PER_SPACE_CHECK;
+            }
             progress.set_length(progress.position() + bytes.len() as u64 + remaining);
             progress.inc(bytes.len() as u64);
             // The writer ends early only with an error, which is reported below.
@@ -322,47 +342,7 @@ fn write_parts(
     })
 }
 
-/// Refuses if the snapshot does not fit. Unknown free space is accepted, because a failed write also stops
-/// the run before any change.
-pub fn check_space(directory: &Path, needed: u64) -> Result<(), Failure> {
-    let free = free_bytes(directory).map_err(|error| unwritable_refusal(directory, &error))?;
-    let Some(free) = free.filter(|free| *free <= needed.saturating_add(SPARE_BYTES)) else {
-        return Ok(());
-    };
-    refuse(Refusal::new(
-        RefusalId::SnapshotNoRoom,
-        format!(
-            "{} MB are free in \"{}\", the snapshot takes about {} MB",
-            free / MB,
-            directory.display(),
-            needed.div_ceil(MB)
-        ),
-        format!(
-            "Choose a directory with more space with `--snapshot-dir DIRECTORY`{}.",
-            older_snapshots_hint(directory)
-        ),
-    ))
-}
-
-fn older_snapshots_hint(directory: &Path) -> String {
-    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    let sizes = entries.filter_map(|entry| {
-        let name = entry.file_name().to_string_lossy().into_owned();
-        let is_snapshot =
-            name.starts_with("etcd-") && (name.ends_with(".db") || name.ends_with(".part"));
-        is_snapshot.then(|| entry.metadata().map_or(0, |file| file.len()))
-    });
-    match sizes.collect::<Vec<_>>().as_slice() {
-        [] => String::new(),
-        sizes => format!(
-            ", or delete some of the {} older snapshots there ({} MB)",
-            sizes.len(),
-            sizes.iter().sum::<u64>() / MB
-        ),
-    }
-}
-
-fn unwritable_refusal(path: &Path, error: &io::Error) -> Failure {
+pub(super) fn unwritable_refusal(path: &Path, error: &io::Error) -> Failure {
     Failure::Refused(vec![Refusal::new(
         RefusalId::SnapshotFailed,
         format!("cannot write \"{}\": {error}", path.display()),

@@ -10,7 +10,7 @@ mod private;
 mod prompt;
 mod signals;
 
-pub use disk_space::free_bytes;
+pub use disk_space::{DiskSpace, RESERVED_PERCENT, free_bytes};
 pub use identity::{machine_name, user_name};
 pub use link::link_program;
 pub use lock::Lock;
