@@ -41,29 +41,12 @@ pub struct ServedData {
 }
 
 impl RunningCluster {
+    /// It asks for the hashes, because a member with wrong data can have the right revision.
     pub async fn open(settings: Settings) -> Result<Self, ShownError> {
-        Self::observed(settings, &ObserveOptions::default()).await
-    }
-
-    /// A hash makes etcd read its whole database, which stalls a member that is short of memory. This asks for
-    /// one only if a member may hold the wrong data.
-    pub async fn open_without_load(settings: Settings) -> Result<Self, ShownError> {
-        let options = ObserveOptions {
-            without_hash: true,
-            ..ObserveOptions::default()
-        };
-        let cluster = Self::observed(settings.clone(), &options).await?;
-        if ClusterView::new(&cluster.observation).revisions_disagree() {
-            return Self::open(settings).await;
-        }
-        Ok(cluster)
-    }
-
-    async fn observed(settings: Settings, options: &ObserveOptions) -> Result<Self, ShownError> {
         let access = Box::pin(open(settings)).await?;
         let settings = (*access.settings).clone();
         let (dialer, etcdctl) = (access.dialer()?, access.etcdctl.clone());
-        let observation = Box::pin(observe(access, options)).await?;
+        let observation = Box::pin(observe(access, &ObserveOptions::default())).await?;
         Ok(Self {
             settings,
             observation,

@@ -61,7 +61,7 @@ impl<'a> Files<'a> {
             ..self.environment.settings.clone()
         };
         self.cluster
-            .get_or_try_init(|| Box::pin(RunningCluster::open_without_load(settings)))
+            .get_or_try_init(|| Box::pin(RunningCluster::open(settings)))
             .await
             .map(Some)
     }
