@@ -86,7 +86,7 @@ fn a_pod_with_several_claims_returns(site: &Site) {
     site.wait_for("get pvc/first -n shop", |it| it.contains("Terminating"));
     undelete(
         site,
-        "service/owner -n shop",
+        "service/owner -n shop --yes",
         3,
         &["copy them first: bare-scratch"],
     );
@@ -94,7 +94,7 @@ fn a_pod_with_several_claims_returns(site: &Site) {
         site,
         at_terminal(
             site,
-            "kubectl etcd-replace undelete service/owner -n shop",
+            "kubectl etcd-replace undelete service/owner -n shop --yes",
             3,
         ),
     );
@@ -209,11 +209,38 @@ fn one_accident_is_found_among_deliberate_deletions(site: &Site) {
         4,
         &["create 100 deleted objects", "back to: 2"],
     );
-    let directory = site.user.file(".local/state/kubectl-etcd/snapshots");
 
-    assert_eq!(fs::read_dir(directory).unwrap().count(), 1);
+    // Neither a dry run nor a plan that nobody confirms saves anything, unless the user names a file.
+    let directory = site.user.file(".local/state/kubectl-etcd/snapshots");
+    fs::remove_dir_all(&directory).unwrap();
+    site.kubectl("create secret generic brief -n shop --from-literal=key=s3cret");
+    site.kubectl("delete secret brief -n shop");
+    for arguments in [
+        "--all -A --dry-run",
+        "--all -A --dry-run --yes",
+        "secret/brief -n shop",
+    ] {
+        undelete(site, arguments, 4, &["--save FILE"]);
+        assert!(!directory.exists(), "{arguments}");
+    }
+    undelete(
+        site,
+        "secret/brief -n shop --dry-run --save brief.json",
+        4,
+        &["brief.json"],
+    );
+    assert!(!directory.exists());
+    let file = directory.join("deleted-1.json");
+    let save = format!("-l app=before -n shop --dry-run --save {}", file.display());
+    undelete(site, &save, 4, &[]);
 
     compact(site);
+    undelete(
+        site,
+        "secret/brief -n shop --from brief.json --yes",
+        0,
+        &["1 object"],
+    );
     undelete(
         site,
         "cm/before-7 -n shop",

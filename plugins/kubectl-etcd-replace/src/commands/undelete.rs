@@ -10,7 +10,7 @@ use cli::output::Printer;
 use engine::command;
 use engine::interrupt::cancel_on_interrupt;
 use jiff::Timestamp;
-use operations::undelete::{LabelSelector, Namespaces, OlderValues, Request, Undeletion};
+use operations::undelete::{LabelSelector, Namespaces, OlderValues, Request, Saving, Undeletion};
 
 use crate::args::{ModeArgs, RunArgs};
 
@@ -35,7 +35,7 @@ Examples:
 #[command(after_help = EXAMPLES)]
 #[command(group = ArgGroup::new("many").args(["all", "selector", "since"]).multiple(true))]
 #[command(mut_arg("namespace", |arg| arg.help("The namespace of the objects [default: that of the context]")))]
-#[command(mut_arg("snapshot_dir", |arg| arg.help("Save what is found in this directory")))]
+#[command(mut_arg("snapshot_dir", |arg| arg.help("Keep the objects of a confirmed run in this directory")))]
 #[command(mut_arg("snapshot_on_node", |arg| arg.hide(true)))]
 #[command(mut_arg("statefulset", |arg| arg.hide(true)))]
 #[command(mut_arg("wait", |arg| arg.hide(true)))]
@@ -64,6 +64,9 @@ pub struct UndeleteArgs {
     /// Also create the objects whose value in etcd's files is not proved to be their last one
     #[arg(long)]
     include_older: bool,
+    /// Save what is found to this new file for --from, also in a dry run. Its Secrets can be unencrypted
+    #[arg(long, value_name = "FILE", value_parser = new_file, value_hint = ValueHint::FilePath)]
+    save: Option<PathBuf>,
     #[command(flatten)]
     mode: ModeArgs,
     #[command(flatten)]
@@ -83,6 +86,15 @@ fn duration_or_time(text: &str) -> Result<Timestamp, String> {
 fn file_or_pipe(text: &str) -> std::io::Result<PathBuf> {
     if std::fs::metadata(text)?.is_dir() {
         return Err(std::io::ErrorKind::IsADirectory.into());
+    }
+    std::path::absolute(text)
+}
+
+fn new_file(text: &str) -> std::io::Result<PathBuf> {
+    if std::fs::symlink_metadata(text).is_ok() {
+        return Err(std::io::Error::other(
+            "it already exists, so name a new file",
+        ));
     }
     std::path::absolute(text)
 }
@@ -126,13 +138,19 @@ pub async fn run(args: &UndeleteArgs, printer: Printer) -> Result<u8, ShownError
         },
         ..Request::default()
     };
+    let mode = args.mode.mode();
+    let saving = Saving {
+        file: args.save.clone(),
+        is_confirmed: mode.yes && !mode.dry_run,
+    };
     let mut undeletion = cancel_on_interrupt(Undeletion::open(
         run.environment(printer.fitting_lines())?,
         request,
+        saving,
     ))
     .await
     .map_err(with_api_hint)?;
-    command::start(&mut undeletion, args.mode.mode()).await
+    command::start(&mut undeletion, mode).await
 }
 
 fn with_api_hint(error: ShownError) -> ShownError {

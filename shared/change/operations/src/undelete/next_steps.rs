@@ -61,7 +61,7 @@ impl Undeletion {
 
     /// The request that repeats this one. A saved file can also have older deletions.
     pub(super) fn again(&self) -> Request {
-        let is_shared = self.origin.expires() && self.named_source.is_none() && self.request.all;
+        let is_shared = self.saved().is_some() && self.named_source.is_none() && self.request.all;
         Request {
             since: self.request.since.or(self.since.filter(|_| is_shared)),
             ..self.request.clone()
@@ -182,6 +182,11 @@ impl Undeletion {
                 &mut others
             };
             group.entry(&key.namespace).or_default().push(key.clone());
+        }
+        // The history can expire before a deletion ends, so nothing that lets it go on is printed until then.
+        if self.unsaved.is_some() && !self.plan.terminating.is_empty() {
+            let text = "Do not stop any pod yet. Once any volumes are safe, save the objects, which shows the rest. The file can hold unencrypted Secrets.";
+            return Ok(vec![Advice::new(text, [self.saving_command()])]);
         }
         let again = self.command(&self.again());
         if self

@@ -27,6 +27,7 @@ use super::presence::{Presence, Presences};
 use super::report::some_of;
 use super::request::{self, Namespaces, Request};
 use super::saved::{Saved, Store};
+use super::saving::Saving;
 use super::source::{Origin, Source};
 use super::volumes::{self, Endangered};
 
@@ -38,6 +39,11 @@ pub struct Undeletion {
     pub(super) request: Request,
     /// `--from`, as the user gave it.
     pub(super) named_source: Option<PathBuf>,
+    pub(super) saving: Saving,
+    /// The file of `--save`, once it is written.
+    pub(super) exported: Option<PathBuf>,
+    /// What was found, while there is no consent to write it.
+    pub(super) unsaved: Option<Saved>,
     pub(super) origin: Origin,
     pub(super) reach: Option<Timestamp>,
     /// The time of the first chosen deletion, if all have one.
@@ -63,11 +69,23 @@ pub struct Undeletion {
 
 impl Undeletion {
     /// Finds the objects. It changes nothing in the cluster.
-    pub async fn open(environment: Environment, request: Request) -> Result<Self, ShownError> {
+    pub async fn open(
+        environment: Environment,
+        request: Request,
+        saving: Saving,
+    ) -> Result<Self, ShownError> {
         request.pairs()?;
         let mut undeletion =
             Self::connect(&environment, Run::new(Kind::Undelete, "undelete"), request).await?;
+        undeletion.saving = saving;
         undeletion.make_plan(&environment).await?;
+        // A refusal is printed without the plan's notes.
+        if !undeletion.refusals.is_empty()
+            && undeletion.saving.is_confirmed
+            && let Some(note) = undeletion.saving_note()
+        {
+            undeletion.context.note(&note);
+        }
         let (subject, server) = (
             undeletion.request.subject(),
             undeletion.api.target.server.clone(),
@@ -105,6 +123,7 @@ impl Undeletion {
                 ))
                 .with_hint("Select that cluster with `--context NAME`."));
             }
+            undeletion.saving.is_confirmed = true;
             undeletion.make_plan(&environment).await?;
         }
         Ok(undeletion)
@@ -123,6 +142,9 @@ impl Undeletion {
             kinds: Kinds::default(),
             request,
             named_source: None,
+            saving: Saving::default(),
+            exported: None,
+            unsaved: None,
             origin: Origin::default(),
             reach: None,
             since: None,
@@ -145,13 +167,6 @@ impl Undeletion {
             directory: self.context.options.snapshot_dir(),
             server: self.api.target.server.clone(),
         }
-    }
-
-    /// The file in which this run has saved what it found, for as long as it exists.
-    pub(super) fn saved(&self) -> Option<&PathBuf> {
-        self.request.from.as_ref().filter(|it| {
-            self.origin.expires() && it.exists() && Some(*it) != self.named_source.as_ref()
-        })
     }
 
     async fn make_plan(&mut self, environment: &Environment) -> Result<(), ShownError> {
@@ -217,14 +232,15 @@ impl Undeletion {
         let chosen = source.choose(&self.request, selection)?;
         self.nearby = recreation::deleted_nearby(&source.objects, &source.deletions, &chosen);
         // The next compaction or write can come at any moment, so nothing that can fail or wait goes before this.
-        if source.origin.expires() && chosen.iter().any(|it| source.has(it)) {
+        let is_wanted = source.origin.expires() || self.saving.file.is_some();
+        if is_wanted && chosen.iter().any(|it| source.has(it)) {
             let is_filtered = self.request.selector.is_some() || self.request.since.is_some();
             let searches = if is_filtered { &[][..] } else { &selection.0 };
-            self.request.from = Some(self.store().save(Saved::of(
+            self.save(Saved::of(
                 &source,
                 chosen.iter().chain(&self.nearby),
                 searches,
-            ))?);
+            ))?;
         }
         self.since = chosen
             .iter()
@@ -395,6 +411,11 @@ impl Operation for Undeletion {
     }
 
     fn checkpoint(&mut self, _: StepId) -> Result<(), ShownError> {
+        // The engine calls this only for a confirmed run. `resume` needs the objects.
+        self.saving.is_confirmed = true;
+        if let Some(found) = self.unsaved.take() {
+            self.save(found)?;
+        }
         Ok(self
             .context
             .journal()?

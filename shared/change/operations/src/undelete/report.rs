@@ -325,15 +325,7 @@ impl Undeletion {
                 advice.to_string()
             });
         }
-        let saving = match self.origin {
-            Origin::Files => {
-                "etcd overwrites its files, so the objects were saved for `--from`. This file can hold unencrypted Secrets"
-            }
-            _ => {
-                "The history expires, so the objects were saved for `--from`. Any Secrets in this file are not encrypted"
-            }
-        };
-        notes.extend(self.saved().map(|it| format!("{saving}: {}", it.display())));
+        notes.extend(self.saving_note());
         let title = match (create.len(), self.plan.finish.len()) {
             _ if !self.refusals.is_empty() => String::new(),
             (0, 0) => "create nothing".to_owned(),
@@ -394,6 +386,7 @@ impl Undeletion {
             .from
             .iter()
             .filter(|it| self.origin != Origin::Backup && it.exists());
+        let file = BTreeSet::from_iter(file.chain(&self.exported)).into_iter();
         next.extend(file.map(|it| {
             format!(
                 "This file still has deleted objects. Delete it when you no longer need them: {}",

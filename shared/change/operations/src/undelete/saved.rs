@@ -229,27 +229,41 @@ impl Store {
             .map(|(saved, path)| (path, saved))
     }
 
+    pub fn new_path(&self) -> PathBuf {
+        let unique = format!("{} {}", self.server, jiff::Timestamp::now());
+        self.directory.join(short_name(PREFIX, &unique))
+    }
+
+    fn empty(&self) -> Saved {
+        Saved {
+            schema: SCHEMA.to_owned(),
+            server: Some(self.server.clone()),
+            ..Saved::default()
+        }
+    }
+
+    /// Writes a new file that the user has named.
+    pub fn export(&self, path: &Path, found: Saved) -> Result<(), ShownError> {
+        let mut saved = self.empty();
+        saved.join(found);
+        let export = || {
+            if path.parent() == Some(&self.directory) {
+                create_private_dir(&self.directory)?;
+            }
+            write_new(path, &saved)
+        };
+        export().map_err(local_error(path)).map_err(|error| {
+            error.with_hint("Name another file with `--save` at once, because the history expires.")
+        })
+    }
+
     pub fn save(&self, new: Saved) -> Result<PathBuf, ShownError> {
         let save = || {
             let _lock = self.lock()?;
             let joinable = self
                 .files()
                 .find(|(_, old)| old.server.is_some() && old.can_join(&new));
-            let (path, mut saved) = joinable.unwrap_or_else(|| {
-                let name = short_name(
-                    PREFIX,
-                    &format!("{} {}", self.server, jiff::Timestamp::now()),
-                );
-                let server = Some(self.server.clone());
-                (
-                    self.directory.join(name),
-                    Saved {
-                        schema: SCHEMA.to_owned(),
-                        server,
-                        ..Saved::default()
-                    },
-                )
-            });
+            let (path, mut saved) = joinable.unwrap_or_else(|| (self.new_path(), self.empty()));
             saved.join(new);
             write(&path, &saved).map(|()| path)
         };
@@ -312,15 +326,15 @@ fn write(path: &Path, content: &impl Serialize) -> io::Result<()> {
     // The search for backups skips this suffix.
     let unfinished = path.with_extension("part");
     let _ = fs::remove_file(&unfinished);
-    let mut file = BufWriter::new(
-        private_file()
-            .write(true)
-            .create_new(true)
-            .open(&unfinished)?,
-    );
-    serde_json::to_writer(&mut file, content)?;
-    file.into_inner()?.sync_all()?;
+    write_new(&unfinished, content)?;
     fs::rename(unfinished, path)
+}
+
+fn write_new(path: &Path, content: &impl Serialize) -> io::Result<()> {
+    let file = private_file().write(true).create_new(true).open(path)?;
+    let mut file = BufWriter::new(file);
+    serde_json::to_writer(&mut file, content)?;
+    file.into_inner()?.sync_all()
 }
 
 #[cfg(test)]

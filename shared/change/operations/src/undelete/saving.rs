@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: Apache-2.0
+
+//! Decides when the objects that were found reach the disk. The API server has decrypted them, so that
+//! happens only after the user has confirmed the run or has named a file.
+
+use std::path::PathBuf;
+
+use base::error::ShownError;
+use base::shell::quote;
+
+use super::Undeletion;
+use super::saved::Saved;
+
+/// What the user has agreed to.
+#[derive(Clone, Debug, Default)]
+pub struct Saving {
+    /// `--save`. It is written once, and never changed or deleted.
+    pub file: Option<PathBuf>,
+    /// By `--yes` without `--dry-run`, or at the prompt.
+    pub is_confirmed: bool,
+}
+
+impl Undeletion {
+    /// Writes what was found, or else holds it until the run is confirmed.
+    pub(super) fn save(&mut self, found: Saved) -> Result<(), ShownError> {
+        if let (Some(file), None) = (&self.saving.file, &self.exported) {
+            self.store().export(file, found)?;
+            self.exported = Some(file.clone());
+            // A backup remains the better source, because it has more than the selection.
+            if self.origin.expires() {
+                self.request.from = Some(file.clone());
+            }
+        } else if self.saving.is_confirmed {
+            self.request.from = Some(self.store().save(found)?);
+        } else {
+            self.unsaved = Some(found);
+        }
+        Ok(())
+    }
+
+    /// The file in which this run has saved what it found, for as long as it exists. It is none of the user's.
+    pub(super) fn saved(&self) -> Option<&PathBuf> {
+        self.request.from.as_ref().filter(|it| {
+            let is_users = [&self.named_source, &self.exported].contains(&&Some((*it).clone()));
+            self.origin.expires() && it.exists() && !is_users
+        })
+    }
+
+    /// Repeats the search, and saves its result where later searches find it.
+    pub(super) fn saving_command(&self) -> String {
+        let file = self.store().new_path();
+        format!(
+            "{} --save {}",
+            self.command(&self.again()),
+            quote(&file.to_string_lossy())
+        )
+    }
+
+    pub(super) fn saving_note(&self) -> Option<String> {
+        if let Some(file) = self.exported.as_ref().or(self.saved()) {
+            return Some(format!(
+                "The objects were saved for `--from`. This file can hold unencrypted Secrets: {}",
+                file.display()
+            ));
+        }
+        self.unsaved.as_ref().map(|_| {
+            format!(
+                "The objects will expire from {}, and are saved only once you confirm. To keep them without that, add `--save FILE`. That file can hold unencrypted Secrets.",
+                self.source()
+            )
+        })
+    }
+}
