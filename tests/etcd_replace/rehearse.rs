@@ -125,6 +125,7 @@ fn it_is_like_the_real_cluster_with_its_data_and_can_be_kept() {
         .docker(["exec", "--env", "ETCDCTL_API=3", member]);
     let read = read.args(["etcdctl", "get", "of-the-real-one", "--print-value-only"]);
     assert_eq!(read.succeed().trim(), "yes");
+    only_its_own_certificates_are_served(&stand, &inspect);
     assert_eq!(list, stand.lab.etcdctl(&["member", "list"]).unwrap().stdout);
 
     // What was kept stays until it is named.
@@ -136,6 +137,56 @@ fn it_is_like_the_real_cluster_with_its_data_and_can_be_kept() {
     rehearse(&stand, &["--remove", id]).good();
     assert_eq!(before, belongings(&stand));
     rehearse(&stand, &["--remove", id]).assert_exit(2, &[]);
+}
+
+/// Another user of the engine's machine can connect to the client and the peer port, and gets no answer.
+fn only_its_own_certificates_are_served(stand: &Stand, member: &Value) {
+    let settings = &member["NetworkSettings"];
+    let network = settings["Networks"].as_object().unwrap().values().next();
+    let address = network.unwrap()["IPAddress"].as_str().unwrap();
+    let published = settings["Ports"]["2379/tcp"][0]["HostPort"]
+        .as_str()
+        .unwrap();
+    let id = member["Config"]["Labels"]["io.kubectl-etcd.rehearsal"]
+        .as_str()
+        .unwrap();
+    let directory = stand
+        .user
+        .file(&format!("state/kubectl-etcd/rehearsals/{id}"));
+    let answers = |url: String, flags: &[&str]| {
+        let mut curl = Command::new("nsenter");
+        curl.arg(format!(
+            "--net=/run/netns/{}",
+            stand.lab.network().namespace(ON)
+        ));
+        curl.args([
+            "curl",
+            "--insecure",
+            "--noproxy",
+            "*",
+            "--max-time",
+            "20",
+            &url,
+        ]);
+        Output::of(curl.args(flags).current_dir(&directory))
+            .stdout
+            .contains("etcdserver")
+    };
+    for port in [
+        format!("127.0.0.1:{published}"),
+        format!("{address}:2379"),
+        format!("{address}:2380"),
+    ] {
+        let url = |scheme| format!("{scheme}://{port}/version");
+        assert!(
+            answers(url("https"), &["--cert", "etcd.crt", "--key", "etcd.key"]),
+            "{port}"
+        );
+        assert!(
+            !answers(url("https"), &[]) && !answers(url("http"), &[]),
+            "{port}"
+        );
+    }
 }
 
 #[test]

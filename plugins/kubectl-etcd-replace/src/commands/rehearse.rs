@@ -87,10 +87,6 @@ pub async fn run(args: &RehearseArgs, printer: Printer) -> Result<u8, ShownError
             ))
             .caused_by(error)
         })?;
-        printer.warning(
-            "the rehearsal's members serve the snapshot's data, Secrets included, on 127.0.0.1 without a password: \
-             do not run it on a machine that other people use",
-        );
     }
     let settings = access::settings(&args.access)?;
     let login = settings.login.clone();

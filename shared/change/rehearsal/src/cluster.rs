@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use base::error::ShownError;
@@ -13,6 +14,7 @@ use docker_client::Engine;
 use engine::Cluster;
 use model::Via;
 
+use super::certificates::{Authority, CA_FILE, CERT_FILE, KEY_FILE};
 use super::error::RehearsalError;
 use super::{names, request};
 
@@ -34,10 +36,12 @@ pub(crate) fn free_ports(count: usize) -> std::io::Result<Vec<u16>> {
 
 /// Returns the settings with which an operation reaches the members. Their host names resolve only inside
 /// the Docker network, so each is mapped to its entry in `ports`, which is published on 127.0.0.1.
+/// `directory` has the client certificate.
 pub fn settings(
     id: &str,
     engine: DockerHostArg,
     ports: &[u16],
+    directory: &Path,
     login: Option<Login>,
 ) -> Result<Settings, ShownError> {
     let defaults = Settings::merge(&AccessArgs::default(), &Environment::default(), None)?;
@@ -50,6 +54,9 @@ pub fn settings(
         endpoints_origin: Origin::Flag,
         docker_hosts: vec![engine],
         docker_origin: Origin::Flag,
+        cacert: Some(directory.join(CA_FILE)),
+        cert: Some(directory.join(CERT_FILE)),
+        key: Some(directory.join(KEY_FILE)),
         login,
         via: Some(Via::Endpoints),
         disposable: Some(DisposableCluster {
@@ -81,6 +88,7 @@ pub async fn start(
     image: &str,
     ports: &[u16],
     flags: &[(String, String)],
+    authority: &Authority,
 ) -> Result<(), RehearsalError> {
     for (number, port) in (1..).zip(ports) {
         let member = request::MemberContainerSpec {
@@ -94,6 +102,10 @@ pub async fn start(
         let name = names::member(id, number);
         engine
             .create_container(Some(&name), &member.request())
+            .await?;
+        let files = authority.member_archive(&name)?;
+        engine
+            .put_archive(&name, request::DATA_MOUNT_POINT, files)
             .await?;
         engine.start_container(&name).await?;
     }

@@ -33,6 +33,8 @@ pub enum RehearsalError {
     Break { why: String },
     #[error("\"{path}\" cannot be used: {why}")]
     File { path: String, why: String },
+    #[error("the rehearsal's certificates could not be created")]
+    Certificates(#[from] rcgen::Error),
     #[error("the rehearsal {id} is running in another process")]
     Running { id: String },
 }

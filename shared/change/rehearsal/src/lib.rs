@@ -2,6 +2,7 @@
 
 //! Creates and damages a disposable cluster in Docker, on which an operation can be rehearsed.
 
+mod certificates;
 mod cleanup;
 mod cluster;
 mod cluster_spec;

@@ -13,6 +13,7 @@ use engine::journal::{Run, parse};
 use engine::{Choices, Cluster, Environment, Options};
 use model::Version;
 
+use super::certificates::Authority;
 use super::cluster_spec::ClusterSpec;
 use super::directory::RehearsalDirectory;
 use super::error::RehearsalError;
@@ -87,13 +88,16 @@ impl Rehearsal {
         let ports = cluster::free_ports(members).map_err(|error| {
             ShownError::failed("no free port on 127.0.0.1 was found").caused_by(error)
         })?;
-        let settings = cluster::settings(id, address, &ports, options.login.clone())?;
+        let authority = Authority::new()?;
+        authority.write_client_files(directory.path())?;
+        let settings =
+            cluster::settings(id, address, &ports, directory.path(), options.login.clone())?;
         cluster::create_network_and_volumes(engine, id, members).await?;
         if let Some(snapshot) = &options.snapshot {
             printer.note(&format!("loading the snapshot \"{}\"", snapshot.display()));
             restore::restore(engine, id, &image, members, snapshot).await?;
         }
-        cluster::start(engine, id, &image, &ports, &spec.flags).await?;
+        cluster::start(engine, id, &image, &ports, &spec.flags, &authority).await?;
         cluster::wait_healthy(engine, id, &settings, members).await?;
         let client = client(&settings).await?;
         fill::fill(&client).await?;

@@ -4,6 +4,7 @@
 
 use serde_json::{Value, json};
 
+use super::certificates::{CA_FILE, CERT_FILE, KEY_FILE};
 use super::names;
 
 /// The mount point of a member's volume.
@@ -31,11 +32,11 @@ pub struct MemberContainerSpec<'a> {
 }
 
 pub fn client_url(id: &str, number: usize) -> String {
-    format!("http://{}:{CLIENT_PORT}", names::member(id, number))
+    format!("https://{}:{CLIENT_PORT}", names::member(id, number))
 }
 
 pub fn peer_url(id: &str, number: usize) -> String {
-    format!("http://{}:{PEER_PORT}", names::member(id, number))
+    format!("https://{}:{PEER_PORT}", names::member(id, number))
 }
 
 pub fn initial_cluster(id: &str, count: usize) -> String {
@@ -56,8 +57,7 @@ pub fn mount(volume: &str, target: &str) -> Value {
 }
 
 impl MemberContainerSpec<'_> {
-    /// Members use plain HTTP on a private network. TLS would not change the replacement, and would
-    /// add a certificate generator to the binary.
+    /// The certificates are in the member's volume, so that the container that replaces this one has them too.
     pub fn request(&self) -> Value {
         let Self { id, number, .. } = *self;
         let name = names::member(id, number);
@@ -66,14 +66,25 @@ impl MemberContainerSpec<'_> {
         let mut words = vec![
             format!("--name={name}"),
             format!("--data-dir={DATA_DIR}"),
-            format!("--listen-client-urls=http://0.0.0.0:{CLIENT_PORT}"),
+            format!("--listen-client-urls=https://0.0.0.0:{CLIENT_PORT}"),
             format!("--advertise-client-urls={}", client_url(id, number)),
-            format!("--listen-peer-urls=http://0.0.0.0:{PEER_PORT}"),
+            format!("--listen-peer-urls=https://0.0.0.0:{PEER_PORT}"),
             format!("--initial-advertise-peer-urls={}", peer_url(id, number)),
             format!("--initial-cluster={}", initial_cluster(id, self.count)),
             format!("--initial-cluster-token={}", initial_cluster_token(id)),
             "--initial-cluster-state=new".to_owned(),
         ];
+        let [ca, cert, key] =
+            [CA_FILE, CERT_FILE, KEY_FILE].map(|it| format!("{DATA_MOUNT_POINT}/{it}"));
+        // The peer port is not published, but this machine can reach it, and it sends the data to any peer.
+        for port in ["", "peer-"] {
+            words.extend([
+                format!("--{port}client-cert-auth=true"),
+                format!("--{port}trusted-ca-file={ca}"),
+                format!("--{port}cert-file={cert}"),
+                format!("--{port}key-file={key}"),
+            ]);
+        }
         for (flag, value) in self.flags {
             words.push(format!("--{flag}={value}"));
         }
@@ -81,6 +92,13 @@ impl MemberContainerSpec<'_> {
             "Image": self.image,
             "Entrypoint": ["etcd"],
             "Cmd": words,
+            // For `docker exec` in a cluster that was kept.
+            "Env": [
+                format!("ETCDCTL_ENDPOINTS=https://127.0.0.1:{CLIENT_PORT}"),
+                format!("ETCDCTL_CACERT={ca}"),
+                format!("ETCDCTL_CERT={cert}"),
+                format!("ETCDCTL_KEY={key}"),
+            ],
             "User": "0",
             "WorkingDir": "/",
             "Healthcheck": { "Test": ["NONE"] },
