@@ -103,6 +103,14 @@ fn help_names_the_command_as_kubectl_runs_it() {
         helpers.starts_with("node helpers: ") && helpers.contains(own),
         "{version:?}"
     );
+    version.assert_stdout("\ncommit: ");
+    let head = std::process::Command::new("git")
+        .args(["--git-dir", "../../.git", "rev-parse", "HEAD"])
+        .output();
+    // Unpacked sources have no repository to compare with.
+    if let Some(commit) = head.as_ref().ok().and_then(|it| it.stdout.get(..12)) {
+        version.assert_stdout(&format!("commit: {}", String::from_utf8_lossy(commit)));
+    }
 }
 
 #[test]

@@ -36,6 +36,7 @@ Exit codes:
 #[command(
     name = "docker-inspect-run",
     version,
+    long_version = concat!(env!("CARGO_PKG_VERSION"), "\ncommit: ", env!("SOURCE_COMMIT")),
     args_conflicts_with_subcommands = true,
     after_help = EXAMPLES
 )]

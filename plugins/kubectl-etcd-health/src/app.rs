@@ -21,7 +21,7 @@ use crate::{completion, exit};
     display_name = "kubectl etcd-health",
     bin_name = "kubectl etcd-health",
     version,
-    long_version = machine::long_version(env!("CARGO_PKG_VERSION")),
+    long_version = machine::long_version(env!("CARGO_PKG_VERSION"), env!("SOURCE_COMMIT")),
     args_conflicts_with_subcommands = true,
     after_help = EXAMPLES
 )]

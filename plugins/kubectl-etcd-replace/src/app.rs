@@ -21,7 +21,7 @@ use crate::{completion, exit};
     display_name = "kubectl etcd-replace",
     bin_name = "kubectl etcd-replace",
     version,
-    long_version = machine::long_version(env!("CARGO_PKG_VERSION")),
+    long_version = machine::long_version(env!("CARGO_PKG_VERSION"), env!("SOURCE_COMMIT")),
     after_help = EXAMPLES
 )]
 struct App {

@@ -5,10 +5,10 @@
 use node_helper::Architecture;
 
 /// What a plugin's `--version` prints after its name.
-pub fn long_version(version: &str) -> String {
+pub fn long_version(version: &str, commit: &str) -> String {
     let helpers = architectures(|it| node_helper::binary(it).is_some());
     let inspectors = architectures(|it| inspector::is_embedded(it.name()));
-    format!("{version}\nnode helpers: {helpers}\nnode inspectors: {inspectors}")
+    format!("{version}\nnode helpers: {helpers}\nnode inspectors: {inspectors}\ncommit: {commit}")
 }
 
 fn architectures(is_embedded: fn(Architecture) -> bool) -> &'static str {
