@@ -59,7 +59,7 @@ fn take_scheduled_backup(site: &Site) {
         .unwrap();
     let command = line
         .replace("\\%", "%")
-        .replace("~/.krew/bin/", "")
+        .replace("~/.local/bin/", "")
         .replace("ubuntu@cp1", "n1");
     site.user.expect(&format!("sh -c '{command}'"), 0, &[]);
 }
