@@ -93,10 +93,8 @@ pub fn found_on_the_nodes() {
             );
         }
         let kept = fs::read_dir(user.file(".local/state/kubectl-etcd/snapshots")).unwrap();
-        let kept: Vec<_> = kept
-            .map(|file| fs::read(file.unwrap().path()).unwrap())
-            .collect();
-        assert!(kept == [fs::read(user.file("daily.db")).unwrap()] && !text.contains(STATE));
+        // A refusal leaves no copy of a node's backup, and its command downloads it again.
+        assert!(kept.count() == 0 && !text.contains(STATE));
         user.expect(&printed(&text, "recover").unwrap(), 0, &["3 members"]);
     });
 }
