@@ -39,7 +39,7 @@ pub fn follow_printed_commands(lab: &Lab) {
             .ok_or(text)
     });
     user.expect_replace("defrag --yes", 3, &["(no-snapshot)"]);
-    let anyway = "defrag --yes --even-if-no-snapshot";
+    let anyway = "defrag --yes --even-if-no-snapshot --even-if-no-lock";
     let refusal = user.expect_replace(anyway, 3, &["(over-quota)", "scan-operator"]);
     let raise = printed(&refusal, "defrag --quota").unwrap();
     assert_eq!(printed(&report, "defrag").unwrap(), raise);
