@@ -93,7 +93,7 @@ fn file_or_pipe(text: &str) -> std::io::Result<PathBuf> {
 fn new_file(text: &str) -> std::io::Result<PathBuf> {
     if std::fs::symlink_metadata(text).is_ok() {
         return Err(std::io::Error::other(
-            "it already exists, so name a new file",
+            "it already exists. Name a new file, or read this one with `--from`",
         ));
     }
     std::path::absolute(text)
