@@ -55,8 +55,8 @@ for round in 1 2 3 4 5 6; do
     sleep 1
 done
 test $(free) -ge $((1024 * 1024 / 20))
-kubectl etcd-replace defrag --yes $flags --even-if-no-room || echo "defrag: $?"
-kubectl etcd-replace defrag --yes $flags --even-if-no-room --even-if-no-snapshot
+kubectl etcd-replace defrag --yes $flags --even-if-no-lock --even-if-no-room || echo "defrag: $?"
+kubectl etcd-replace defrag --yes $flags --even-if-no-lock --even-if-no-room --even-if-no-snapshot
 $etcdctl put b 1
 test $(free) -ge $((1024 * 1024 / 20))
 "#;
