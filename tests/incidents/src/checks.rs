@@ -54,7 +54,7 @@ impl<S: Site> Incident<S> {
         let lost = self.ledger.lost(stored);
         let lost_keys = BTreeSet::from_iter(lost.iter().map(|(_, key)| key.clone()));
         ensure(
-            lost.is_empty() || self.has_consent,
+            self.has_consent || !lost_keys.iter().any(|key| self.ledger.needs_consent(key)),
             format!("writes were lost without consent\n{lost:?}"),
         )?;
         let unlisted = &lost_keys - &self.listed_keys();

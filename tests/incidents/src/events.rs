@@ -4,7 +4,7 @@
 use std::fs;
 use std::time::Duration;
 
-use crate::play::{Fault, Incident, SETTLE_TIME};
+use crate::play::{Fault, Incident, SETTLE_TIME, ensure};
 use crate::script::{Control, Damage, Files, Node, Step};
 use crate::site::{Change, Link, Member, SETTINGS_FILE, Server, Site, Transaction};
 
@@ -83,6 +83,8 @@ impl<S: Site> Incident<S> {
                 self.join(*node, &Change::AddVoter(*node))?;
             }
             Step::AddLearner(node) => self.join(*node, &Change::AddLearner(*node))?,
+            Step::AddUnstarted(node) => self.change(&Change::AddVoter(*node))?,
+            Step::LastWrite(node) => self.last_write(*node)?,
             Step::Force(node) => self.force(*node)?,
             Step::Set(node, variable, value) => self.set(*node, variable, value),
             Step::Damage(node, damage) => self.damage(*node, damage)?,
@@ -94,6 +96,14 @@ impl<S: Site> Incident<S> {
             }
             Step::Continue | Step::Interrupt => self.end_pause(step)?,
             Step::Choose(choice) => self.choose(*choice)?,
+            Step::Expect(is_shown, text) => {
+                let words = Vec::from_iter(self.last_output.text.split_whitespace());
+                let fault = if *is_shown { "lacks" } else { "shows" };
+                ensure(
+                    words.join(" ").contains(text) == *is_shown,
+                    format!("the output {fault} a text\n{text}"),
+                )?;
+            }
             Step::Follow(choice) => self.follow(*choice)?,
         }
         Ok(())
@@ -146,6 +156,31 @@ impl<S: Site> Incident<S> {
         }
         self.site.sleep(COMMIT_TIME);
         Ok(())
+    }
+
+    /// Leaves the files as they are if the leader acknowledges a write and crashes, and the followers go back to
+    /// copies from just before it. Real etcd cannot be stopped at that moment, so the followers fail first.
+    fn last_write(&mut self, leader: Node) -> Result<(), Fault> {
+        let server = Server::Service(leader);
+        let mut stored = self.retry(|site| site.read(server))?;
+        let transaction = self.ledger.next_transaction(&stored);
+        for control in [Control::Freeze, Control::Kill] {
+            for node in self.nodes().into_iter().filter(|it| *it != leader) {
+                self.site.control(node, control);
+            }
+        }
+        // It times out.
+        let _ = self
+            .site
+            .change(server, &Change::Write(transaction.clone()));
+        self.site.control(leader, Control::Kill);
+        let values = Vec::from_iter(transaction.puts.iter().map(|(_, value)| value.clone()));
+        self.ledger.record_unconfirmed(transaction, &mut stored);
+        let missing = self.writes_on_no_disk();
+        match values.iter().any(|value| missing.contains(value)) {
+            true => Err(Fault::Impossible(format!("{leader} does not lead"))),
+            false => Ok(()),
+        }
     }
 
     fn fill(&mut self) -> Result<(), Fault> {

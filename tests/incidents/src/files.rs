@@ -127,7 +127,7 @@ impl<S: Site> Incident<S> {
         }
     }
 
-    fn writes_on_no_disk(&mut self) -> BTreeSet<String> {
+    pub(crate) fn writes_on_no_disk(&mut self) -> BTreeSet<String> {
         self.site.sync_files();
         let (mut missing, nodes) = (self.ledger.values(), self.nodes());
         let directories = Vec::from_iter(nodes.iter().map(|it| self.site.path(*it, DATA_DIR)));

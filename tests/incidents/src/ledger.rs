@@ -22,6 +22,8 @@ struct State {
     current: BTreeMap<String, String>,
     /// By the value of a write, the key that the same transaction deleted.
     deletions: BTreeMap<String, String>,
+    /// The keys of the writes whose acknowledgement no file shows.
+    unconfirmed: BTreeSet<String>,
 }
 
 /// Whether the script wrote this key, and not the writer in the background.
@@ -91,6 +93,20 @@ impl Ledger {
             }
             state.current.insert(value, key);
         }
+    }
+
+    pub(crate) fn record_unconfirmed(&self, transaction: Transaction, stored: &mut Keys) {
+        let puts = transaction.puts.iter().map(|(key, _)| key);
+        let keys = puts.chain(&transaction.deletions).cloned();
+        self.state().unconfirmed.extend(keys);
+        self.record(transaction, stored);
+    }
+
+    /// Whether only the operator may give up this key: its write was acknowledged, and the files showed that.
+    pub(crate) fn needs_consent(&self, key: &str) -> bool {
+        let state = self.state();
+        let is_acknowledged = is_from_script(key) || state.current.values().any(|it| it == key);
+        is_acknowledged && !state.unconfirmed.contains(key)
     }
 
     /// The values of all writes that should be kept.

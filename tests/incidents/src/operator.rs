@@ -51,8 +51,9 @@ impl<S: Site> Incident<S> {
         if pause_at.is_some() {
             return Err(Fault::Impossible("the command has no such step".to_owned()));
         }
+        let given_up = &self.listed_keys() - &listed;
         ensure(
-            has_consent || self.listed_keys() == listed,
+            has_consent || !given_up.iter().any(|key| self.ledger.needs_consent(key)),
             "data was given up without consent",
         )?;
         screen::check(&line, &self.last_output, runs(&home).len() - earlier_runs)
@@ -85,7 +86,10 @@ impl<S: Site> Incident<S> {
             let words = Vec::from_iter(command.split(' '));
             words.windows(2).all(|pair| {
                 !["--destroyed", "remove"].contains(&pair[0])
-                    || self.destroyed.iter().any(|it| it.to_string() == pair[1])
+                    || self
+                        .destroyed
+                        .iter()
+                        .any(|it| it.to_string() == pair[1] || self.site.peer_url(*it) == pair[1])
             })
         };
         let text = &self.last_output.text;
@@ -93,7 +97,13 @@ impl<S: Site> Incident<S> {
         // This answer is printed as flags, so that nobody pastes it without reading.
         if let Some((_, flags)) = text.split_once("add `--destroyed ") {
             let flags = flags.split('`').next().unwrap_or_default();
-            choices.insert(0, vec![format!("{REPAIR} --destroyed {flags}")]);
+            if text.contains("This command needs one more answer") {
+                for command in choices.iter_mut().flatten() {
+                    *command += &format!(" --destroyed {flags}");
+                }
+            } else {
+                choices.insert(0, vec![format!("{REPAIR} --destroyed {flags}")]);
+            }
         }
         // This command stands inside its condition, for the same reason.
         for condition in text.split("is permanently gone, run `").skip(1) {

@@ -125,6 +125,10 @@ pub enum Step {
     Remove(Node),
     Rejoin(Node),
     AddLearner(Node),
+    /// Adds a voter to the member list, and does not start it.
+    AddUnstarted(Node),
+    /// The node, which leads, is the only one to have the last write.
+    LastWrite(Node),
     Force(Node),
     /// Sets a variable in the member's settings, or removes it if the value is empty.
     Set(Node, String, String),
@@ -140,6 +144,8 @@ pub enum Step {
     Interrupt,
     /// Runs the commands that the last command printed for this choice.
     Choose(usize),
+    /// Whether the last command must have printed this text, or must not.
+    Expect(bool, String),
     /// Repairs the cluster, and takes this choice at each question.
     Follow(usize),
 }
@@ -256,6 +262,8 @@ fn parse_line(line: &str, size: usize) -> Result<Vec<Step>, String> {
         ["continue"] => Step::Continue,
         ["interrupt"] => Step::Interrupt,
         ["choose", letter] => Step::Choose(choice(letter)?),
+        ["shows", _, ..] => Step::Expect(true, rest(1)),
+        ["lacks", _, ..] => Step::Expect(false, rest(1)),
         ["follow"] => Step::Follow(0),
         ["follow", letter] => Step::Follow(choice(letter)?),
         ["access", ..] => Step::Access(rest(1)),
@@ -312,6 +320,8 @@ fn steps_on_nodes(verb: &str, nodes: &[Node], files: Files) -> Result<Vec<Step>,
             ("remove", _) => Step::Remove(node),
             ("rejoin", _) => Step::Rejoin(node),
             ("add-learner", _) => Step::AddLearner(node),
+            ("add-unstarted", _) => Step::AddUnstarted(node),
+            ("last-write", _) => Step::LastWrite(node),
             ("force", _) => Step::Force(node),
             ("corrupt", _) => damage(Damage::Corrupt),
             ("zero-pages", _) => damage(Damage::ZeroPages),
