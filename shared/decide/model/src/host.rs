@@ -50,6 +50,12 @@ pub struct HostFacts {
     /// The id of any other run whose lock is in the data directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other_run: Option<String>,
+    /// What a member that joins would lack. Only read from the leader, while a member waits to join.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_gap: Option<etcd_files::contents::LogGap>,
+    /// The voters in the data that a repair has set aside here. Only read if the cluster may have lost members.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_voters: Vec<crate::ListedMember>,
     /// The etcd manifests that were found elsewhere on the node, if the kubelet's directory has none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moved_manifests: Vec<MovedManifest>,

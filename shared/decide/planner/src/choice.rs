@@ -14,6 +14,9 @@ pub struct Choice {
     /// The data that the choice gives up, worded to follow "This loses".
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub loses: Option<String>,
+    /// How many objects the choice loses, if the data was compared.
+    #[serde(skip)]
+    pub lost_objects: Option<u64>,
     /// Lines that name the objects which the choice loses, if the data was compared.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub details: Vec<String>,
@@ -30,6 +33,7 @@ impl Choice {
         Self {
             label: label.into(),
             loses: None,
+            lost_objects: None,
             details: Vec::new(),
             commands: commands.into_iter().collect(),
             answer: None,
@@ -64,6 +68,18 @@ impl Choice {
             'A' => ("choice A".to_owned(), choice),
             _ => (format!("or choice {letter}"), choice),
         })
+    }
+
+    /// Puts the smallest loss first. A choice whose loss was not counted keeps its place.
+    pub(super) fn ordered_by_loss(choices: impl IntoIterator<Item = Self>) -> Vec<Self> {
+        let mut choices = Vec::from_iter(choices);
+        let is_counted = |choice: &Self| choice.lost_objects.is_some();
+        let mut counted = Vec::from_iter(choices.iter().filter(|it| is_counted(it)).cloned());
+        counted.sort_by_key(|it| it.lost_objects);
+        for (place, choice) in choices.iter_mut().filter(|it| is_counted(it)).zip(counted) {
+            *place = choice;
+        }
+        choices
     }
 
     pub(super) fn first_commands(choices: &[Self]) -> Vec<Command> {

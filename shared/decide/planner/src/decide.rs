@@ -144,7 +144,8 @@ impl<'p> Planner<'p> {
             (Need::Access, _) => self.run(proposal, Phase::Access, remedy),
             (Need::Settings, _) => self.run(proposal, Phase::Prepare, remedy),
             (Need::DataChoice, _) => {
-                let phase = if is_critical {
+                // A choice for the whole cluster would undo the repairs of its members.
+                let phase = if is_critical || proposal.member.is_none() {
                     Phase::ChooseData
                 } else {
                     Phase::Investigate

@@ -181,10 +181,10 @@ impl Remedy {
         self.commands.splice(..0, commands.iter().cloned());
     }
 
-    /// Replaces the commands with alternatives. The most cautious one comes first.
+    /// Replaces the commands with alternatives. The smallest loss comes first, and else the most cautious one.
     #[must_use]
     pub fn with_choices(mut self, choices: impl IntoIterator<Item = Choice>) -> Self {
-        self.choices = choices.into_iter().collect();
+        self.choices = Choice::ordered_by_loss(choices);
         self.commands = Choice::first_commands(&self.choices);
         self
     }

@@ -9,7 +9,7 @@ mod running;
 mod stored;
 
 pub use input::LocalInput;
-pub use members::{LearnerData, Origin, compare_learner};
+pub use members::{Effort, compare_learner};
 pub use remains::MemberRemains;
 pub use running::{RunningCluster, ServedData, split_node_path};
 pub use stored::StoredData;

@@ -10,6 +10,7 @@ use base::retry::Retry;
 use diagnosis::view::MemberView;
 use engine::journal::Event;
 use engine::{Failure, Step, StepId, StepText, refuse};
+use etcd_files::Comparison;
 use model::AlarmKind;
 use planner::RefusalId;
 
@@ -274,7 +275,6 @@ impl Step<Defrag> for Verify {
         }
         defrag.check_voters_remain()?;
         let (candidate, health) = (defrag.candidate(), defrag.context.options.health_command());
-        let hashes = candidate.survivor_hashes();
         // A blocker in `ignored` prevents the next defragmentation, but does not mean that this run failed.
         let ignored = [RefusalId::DefragDefect, RefusalId::AnotherReplace];
         let mut blockers = candidate.view.defrag_blockers().into_iter();
@@ -282,19 +282,19 @@ impl Step<Defrag> for Verify {
         if let Some(blocker) = blockers.find(|blocker| !ignored.contains(&blocker.id)) {
             return Err(Failure::failed_with_hint(blocker.sentence, hint));
         }
-        if hashes.differs() {
-            let problem = format!("the members hold different data: {}", hashes.describe());
-            return Err(Failure::failed_with_hint(problem, hint));
-        }
+        let not_compared_reason = match candidate.view.compare_healthy_voters() {
+            Comparison::Agrees => None,
+            Comparison::NotCompared(why) => Some(why),
+            Comparison::Differs(groups) => {
+                let problem = format!("the members hold different data: {groups}");
+                return Err(Failure::failed_with_hint(problem, hint));
+            }
+        };
         if candidate.view.has_nospace_alarm() {
             let problem = "the NOSPACE alarm has returned";
             return Err(Failure::failed_with_hint(problem, hint));
         }
-        let missing = hashes
-            .missing
-            .first()
-            .map(|(member, why)| format!("{}: {why}", member.label()));
-        defrag.not_compared_reason = missing;
+        defrag.not_compared_reason = not_compared_reason;
         Ok(())
     }
 }

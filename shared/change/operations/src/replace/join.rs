@@ -12,17 +12,17 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use base::retry::Retry;
 use base::shell::quote;
-use cluster::data::{LearnerData, Origin};
 use diagnosis::view::{ClusterView, majority_leader};
 use engine::journal::Event;
 use engine::{Failure, Step, StepId, StepText};
+use etcd_files::Comparison;
 use member_manager::NodeStep;
 use member_manager::view::{NodeView, RuntimeState};
 use planner::{Refusal, RefusalId};
 
 use super::Replacement;
 use super::publish::{has_stored_snapshot, restart_if_stalled};
-use super::same_data::{Mismatch, compare_with_leader, not_compared, snapshot_files};
+use super::same_data::{Mismatch, compare_with_leader, not_compared, not_compared_yet};
 use crate::member::state::{ProcessState, TargetState};
 use crate::replace::promote::request_promotion;
 use crate::steps::{ClusterOperation as _, MemberOperation as _};
@@ -318,16 +318,11 @@ async fn check_learner(
     unread_wait: &mut Option<Retry>,
 ) -> Result<(), Failure> {
     let (context, candidate) = (&replacement.context, replacement.candidate());
-    let origin = match replacement.node.stored_data(&candidate.target.name).await {
-        Ok(Some(files)) if has_stored_snapshot(&snapshot_files(&files).await) => Origin::Database,
-        _ => Origin::Unknown,
-    };
-    let mismatch = match compare_with_leader(context, &candidate, origin).await {
-        Ok(LearnerData::Same) => return Ok(()),
-        Ok(LearnerData::Behind) => return Err(Failure::failed("the learner has not caught up")),
-        Ok(LearnerData::Differs(what)) => Mismatch::Learner(what),
-        // A pod can be out of reach until its member votes, and a copy of the database cannot differ.
-        Err(_) if origin == Origin::Database => return Ok(()),
+    let mismatch = match compare_with_leader(context, &candidate).await {
+        Ok(Comparison::Agrees) => return Ok(()),
+        Ok(Comparison::NotCompared(why)) => return Err(not_compared_yet(&why)),
+        Ok(Comparison::Differs(what)) => Mismatch::Learner(what),
+        Err(_) if is_unreachable_copy(replacement).await => return Ok(()),
         Err(_) if context.options.overrides(RefusalId::HashUnknown) => return Ok(()),
         Err(error) => {
             if replacement.state.target_answers()
@@ -360,6 +355,18 @@ async fn check_learner(
         replacement.mismatch = Some(mismatch);
     }
     engine::refuse(refusal)
+}
+
+/// A pod can be out of reach until its member votes. If it has a copy of the leader's database, it is promoted
+/// without a comparison, and the run succeeds only if the hashes then agree.
+async fn is_unreachable_copy(Replacement { state, node, .. }: &Replacement) -> bool {
+    if state.target_answers() {
+        return false;
+    }
+    match node.stored_data(&state.target.name).await {
+        Ok(Some(files)) => has_stored_snapshot(&files.snapshot_files().await),
+        _ => false,
+    }
 }
 
 /// Decides when a learner may get its vote. A voter that is down would halt a cluster of two.

@@ -5,7 +5,6 @@
 use async_trait::async_trait;
 use base::error::ShownError;
 use base::shell::quote;
-use cluster::data::{LearnerData, Origin};
 use diagnosis::blockers::Candidate;
 use diagnosis::view::{ClusterView, MemberView, Target};
 use engine::journal::{Outcome, Run};
@@ -13,14 +12,15 @@ use engine::{
     Cluster, Context, Environment, Failure, Kind, Operation, Report, Step, StepId, StepText, Steps,
     Summary,
 };
+use etcd_files::Comparison;
 use member_manager::view::LockHolder;
 use model::releases::UNSAFE_LEARNERS;
 use model::{MemberId, Observation};
 use planner::{Refusal, RefusalId};
 use serde_json::json;
 
-use super::same_data::{compare_with_leader, not_compared};
-use super::verify::new_voter_error;
+use super::same_data::{compare_with_leader, not_compared, not_compared_yet};
+use super::verify::{describe_health, new_voter_error};
 use crate::steps::{ClusterOperation, Lock, Observe};
 
 /// How long a failing step is retried, because the members may be electing a leader.
@@ -93,8 +93,8 @@ impl Promotion {
         if self.context.has_begun() {
             return None;
         }
-        match compare_with_leader(&self.context, &self.candidate(), Origin::Unknown).await {
-            Ok(LearnerData::Differs(what)) => Some(what),
+        match compare_with_leader(&self.context, &self.candidate()).await {
+            Ok(Comparison::Differs(what)) => Some(what),
             _ => None,
         }
     }
@@ -195,9 +195,16 @@ impl Operation for Promotion {
 
     fn report(&self) -> Result<Report, ShownError> {
         let schema = "kubectl-etcd/promote-report/v1";
+        let view = ClusterView::new(&self.observation);
+        let result = match view.compare_healthy_voters() {
+            Comparison::Agrees => "it is a healthy voting member".to_owned(),
+            Comparison::Differs(_) | Comparison::NotCompared(_) => {
+                describe_health(&view, "it is voting and")
+            }
+        };
         Ok(Report {
             subject: format!("member \"{}\"", self.context.run().member),
-            result: "it is a healthy voting member".to_owned(),
+            result,
             ..Report::new(&self.context, schema, Outcome::Promoted)
         })
     }
@@ -263,13 +270,10 @@ impl Step<Promotion> for Promote {
             }
             let (context, candidate) = (&promotion.context, promotion.candidate());
             let name = &candidate.target.name;
-            match compare_with_leader(context, &candidate, Origin::Unknown).await {
-                Ok(LearnerData::Same) => {}
-                Ok(LearnerData::Behind) => {
-                    let message = format!("the learner {name} has not caught up with the leader");
-                    return Ok(Some(Failure::failed(message)));
-                }
-                Ok(LearnerData::Differs(what)) => {
+            match compare_with_leader(context, &candidate).await {
+                Ok(Comparison::Agrees) => {}
+                Ok(Comparison::NotCompared(why)) => return Ok(Some(not_compared_yet(&why))),
+                Ok(Comparison::Differs(what)) => {
                     let sentence = format!("the data of the learner {name} differs: {what}");
                     let replace = context.options.command(&format!("node {}", quote(name)));
                     let refusal = Refusal::new(RefusalId::HashUnequal, sentence, "Replace it.");

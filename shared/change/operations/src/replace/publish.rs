@@ -12,7 +12,6 @@ use engine::Failure;
 use etcd_files::format::{is_raft_snapshot, snapshot_database_index};
 
 use super::Replacement;
-use super::same_data::snapshot_files;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Lets a member that did get its entry begin to serve.
@@ -80,7 +79,7 @@ async fn is_stalled(replacement: &Replacement) -> bool {
         }
     };
     let has_snapshot = async {
-        while !has_stored_snapshot(&snapshot_files(&files).await) {
+        while !has_stored_snapshot(&files.snapshot_files().await) {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         tokio::time::sleep(SERVE_DELAY).await;

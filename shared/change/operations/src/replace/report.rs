@@ -6,11 +6,11 @@ use diagnosis::blockers::CLUSTER_API_WARNING;
 use diagnosis::view::{labels, tolerance};
 use engine::journal::Outcome;
 use engine::{Report, Summary};
-use planner::RefusalId;
 use serde_json::json;
 
 use super::Replacement;
 use super::start::start as first_changing_step;
+use super::verify::describe_health;
 use crate::steps::{ClusterOperation as _, MemberOperation as _};
 
 impl Replacement {
@@ -134,14 +134,11 @@ impl Replacement {
         let broken = others.filter(|(id, _)| healthy.iter().all(|member| member.id() != *id));
         let broken: Vec<_> = broken.map(|(_, label)| label.as_str()).collect();
         report.subject = format!("member \"{}\"", state.target.name);
-        report.result = match broken.is_empty() {
-            true => "every member is healthy".to_owned(),
-            false => "the new member is healthy".to_owned(),
+        let subject = match broken.is_empty() {
+            true => "every member is",
+            false => "the new member is",
         };
-        // With this override, the verification passes even if a member's hash could not be compared.
-        if !options.overrides(RefusalId::HashUnknown) {
-            report.result += " and holds the same data";
-        }
+        report.result = describe_health(&state.view(), subject);
         // RKE2 and k3s join under a new name.
         let name = state
             .entry()

@@ -6,29 +6,17 @@
 //! new member differs from it. The leader's files show that beforehand, and each learner is compared before it
 //! is promoted.
 
-use std::time::Duration;
-
 use base::error::ShownError;
 use base::shell::quote;
-use cluster::data::{LearnerData, Origin, StoredData, compare_learner};
+use cluster::data::{Effort, compare_learner};
 use diagnosis::blockers::Candidate;
 use diagnosis::view::MemberView;
-use engine::{Context, Options};
-use etcd_files::BOOTSTRAP_TERM;
-use etcd_files::contents::{Location, LogGap};
-use etcd_files::format::raft_snapshot_position;
-use planner::{Choice, Command, KeptData, Refusal, RefusalId};
+use engine::{Context, Failure, Options};
+use etcd_files::Comparison;
+use etcd_files::contents::LogGap;
+use planner::{Action, Choice, Command, KeptData, Refusal, RefusalId};
 
 use crate::nodes;
-
-/// The entries that etcd keeps in memory before its last snapshot (`DefaultSnapshotCatchUpEntries`).
-const CATCH_UP_ENTRIES: u64 = 5000;
-/// Under writes, a learner that keeps up is a few milliseconds behind.
-const CATCH_UP_PAUSES: [Duration; 3] = [
-    Duration::from_millis(20),
-    Duration::from_millis(100),
-    Duration::from_millis(400),
-];
 
 /// Why a new member would not have the cluster's data.
 #[derive(Clone, Debug)]
@@ -51,9 +39,23 @@ impl Mismatch {
         (question.commands, question.override_flag) = (Vec::new(), None);
         let refusal = self.refusal(candidate, options, /* accept_data_loss */ true);
         if let Some(recovery) = refusal.choices.first() {
-            let details = std::mem::take(&mut choices[0].details);
-            choices[0] = Choice {
-                details,
+            let keeps_cluster = |choice: &Choice| {
+                let mut actions = choice.commands.iter().map(Command::action);
+                actions.any(|it| {
+                    matches!(
+                        it,
+                        Action::Keep {
+                            data: KeptData::Cluster { .. },
+                            ..
+                        }
+                    )
+                })
+            };
+            let position = choices.iter().position(keeps_cluster).unwrap_or(0);
+            let replaced = &mut choices[position];
+            *replaced = Choice {
+                details: std::mem::take(&mut replaced.details),
+                lost_objects: replaced.lost_objects,
                 ..recovery.clone()
             };
         }
@@ -69,13 +71,7 @@ impl Mismatch {
         let source = sender(candidate).map(MemberView::cli_name);
         let source = source.unwrap_or_default();
         let sentence = match self {
-            Self::LeaderLog(LogGap::Proved) => format!(
-                "the database of {source} has writes that its log lacks, and a new member would receive only that log"
-            ),
-            Self::LeaderLog(LogGap::Possible) => format!(
-                "`--force-new-cluster` dropped writes from the log of {source} that its database may have, and a new \
-                 member would receive only that log"
-            ),
+            Self::LeaderLog(gap) => gap.describe(&source),
             Self::Learner(what) => format!(
                 "the data of the learner {} differs from that of {source}: {what}",
                 candidate.target.name
@@ -118,12 +114,6 @@ pub(super) async fn check_leader_log(
     context: &Context,
     candidate: &Candidate<'_>,
 ) -> Option<Mismatch> {
-    // Two voters with equal data rule out a forced start, and the learner is compared anyway.
-    let distribution = candidate.view.observation.distribution();
-    let promotes_itself = distribution.is_some_and(model::Distribution::joins_automatically);
-    if candidate.survivors().count() > 1 && candidate.adds_learner() && !promotes_itself {
-        return None;
-    }
     let leader = sender(candidate)?;
     let files = nodes::files_of(
         context,
@@ -132,35 +122,17 @@ pub(super) async fn check_leader_log(
         /* may_use_pod */ false,
     )
     .await?;
-    let sends_database = |name: &String| {
-        raft_snapshot_position(name)
-            .is_some_and(|(term, index)| term == BOOTSTRAP_TERM || index > CATCH_UP_ENTRIES)
-    };
-    if snapshot_files(&files).await.iter().any(sends_database) {
-        return None;
-    }
-    let gap = files.log_gap().await.ok()??;
+    let gap = files.gap_for_new_member().await?;
     // The second voter has passed this check, and our own lock has made the log inexact since.
     let is_settled = gap == LogGap::Possible && candidate.survivors().count() > 1;
     (!is_settled).then_some(Mismatch::LeaderLog(gap))
-}
-
-/// The names in a member's `snap` directory. It is empty if they cannot be read.
-pub(super) async fn snapshot_files(files: &StoredData) -> Vec<String> {
-    let (Some(machine), Location::Member { snap_dir, .. }) = (&files.machine, &files.location)
-    else {
-        return Vec::new();
-    };
-    let names = machine.list(&snap_dir.to_string_lossy()).await;
-    names.unwrap_or_default()
 }
 
 /// Compares the target, which is a learner, with the leader.
 pub(super) async fn compare_with_leader(
     context: &Context,
     candidate: &Candidate<'_>,
-    origin: Origin,
-) -> Result<LearnerData, ShownError> {
+) -> Result<Comparison<String>, ShownError> {
     let Some((learner, voter)) = candidate.member().zip(sender(candidate)) else {
         return Err(ShownError::unknown("no voter is available to compare with"));
     };
@@ -170,16 +142,14 @@ pub(super) async fn compare_with_leader(
     )?;
     // A learner rejects logins, but accepts the token of a voter.
     let learner = learner.with_token_of(&voter);
-    let mut pauses = CATCH_UP_PAUSES.into_iter();
-    loop {
-        match (
-            compare_learner(&learner, &voter, origin).await?,
-            pauses.next(),
-        ) {
-            (LearnerData::Behind, Some(pause)) => tokio::time::sleep(pause).await,
-            (result, _) => return Ok(result),
-        }
-    }
+    Ok(compare_learner(&learner, &voter, Effort::AllKeys).await?)
+}
+
+/// Why a promotion has to wait.
+pub(super) fn not_compared_yet(why: &str) -> Failure {
+    Failure::failed(format!(
+        "the learner's data was not compared, because {why}"
+    ))
 }
 
 pub(super) fn not_compared(candidate: &Candidate<'_>, error: &ShownError) -> Refusal {

@@ -7,6 +7,7 @@ use base::error::ShownError;
 use diagnosis::blockers::Candidate;
 use diagnosis::view::ClusterView;
 use engine::{Failure, Options, Step, StepId, StepText};
+use etcd_files::Comparison;
 use model::AlarmKind;
 use planner::RefusalId;
 
@@ -141,21 +142,28 @@ pub(crate) fn new_voter_error(candidate: &Candidate<'_>, options: &Options) -> O
     if leader.is_none() || candidate.survivors().any(|m| m.leader() != leader) {
         return fail("the members do not agree on a leader".to_owned());
     }
-    let hashes = view.compare_hashes(|m| m.health.is_healthy());
-    if hashes.differs() {
-        let groups = hashes.describe();
-        return fail(format!("the members hold different data: {groups}"));
-    }
     if candidate.survivors().next().is_none() {
         return fail("no other member is available to compare the data with".to_owned());
     }
-    if let Some((member, why)) = hashes.missing.first()
-        && !options.overrides(RefusalId::HashUnknown)
-    {
-        let label = member.label();
-        return fail(format!("the data of {label} could not be compared: {why}"));
+    match view.compare_healthy_voters() {
+        Comparison::Agrees => None,
+        Comparison::Differs(groups) => fail(format!("the members hold different data: {groups}")),
+        Comparison::NotCompared(_) if options.overrides(RefusalId::HashUnknown) => None,
+        Comparison::NotCompared(why) => {
+            fail(format!("the data could not be compared, because {why}"))
+        }
     }
-    None
+}
+
+/// The result for a report. `subject` ends with a verb, such as "every member is".
+pub(super) fn describe_health(view: &ClusterView<'_>, subject: &str) -> String {
+    match view.compare_healthy_voters() {
+        Comparison::Agrees => format!("{subject} healthy and holds the same data"),
+        Comparison::Differs(groups) => format!("the members hold different data: {groups}"),
+        Comparison::NotCompared(why) => {
+            format!("{subject} serving, but the data was not compared, because {why}")
+        }
+    }
 }
 
 fn alarm_error(view: &ClusterView<'_>, options: &Options) -> Option<ShownError> {

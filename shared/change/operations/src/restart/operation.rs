@@ -12,13 +12,14 @@ use engine::journal::{Outcome, Run};
 use engine::{
     Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary, refuse,
 };
+use etcd_files::Comparison;
 use member_manager::view::NodeView;
 use model::Observation;
 use planner::{Activity, Command, Refusal, RefusalId};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::checks::{Comparison, check_return, check_start, unsafe_restart};
+use super::checks::{self, check_return, check_start, unsafe_restart};
 use super::steps::{Start, Verify, Wait};
 use super::wait::ApiServerBefore;
 use crate::nodes::{self, ReachedNode, obstacle_refusal};
@@ -50,7 +51,7 @@ pub struct Restart {
     pub(super) context: Context,
     pub(super) observation: Observation,
     pub(super) record: Record,
-    pub(super) comparison: Option<Comparison>,
+    pub(super) comparison: Option<checks::Comparison>,
     /// When the members were last checked, if none has been started since.
     pub(super) checked_at: Option<Instant>,
     /// That of the member which was restarted last.
@@ -463,14 +464,21 @@ impl Operation for Restart {
             Outcome::Restarted,
         );
         report.subject = names.join(", ");
-        report.result = match view.quorum.healthy_voters {
-            0 => "there is no quorum until more members run".to_owned(),
-            healthy => format!(
-                "{healthy} of {} voting members are healthy",
-                view.quorum.voters
+        let (healthy, voters) = (view.quorum.healthy_voters, view.quorum.voters);
+        let comparison = view.compare_healthy_voters();
+        report.result = match &comparison {
+            _ if healthy == 0 => "there is no quorum until more members run".to_owned(),
+            Comparison::Agrees => format!("{healthy} of {voters} voting members are healthy"),
+            Comparison::Differs(groups) => format!("the members hold different data: {groups}"),
+            Comparison::NotCompared(why) => format!(
+                "{healthy} of {voters} voting members serve requests, but their data was not compared, because {why}"
             ),
         };
-        report.details = json!({ "members": names, "healthy_voters": view.quorum.healthy_voters });
+        report.details = json!({
+            "members": names,
+            "healthy_voters": healthy,
+            "is_data_compared": comparison == Comparison::Agrees,
+        });
         let down = labels(view.voters().filter(|it| !it.health.is_healthy()));
         if !down.is_empty() && self.context.options.choices.repair.is_none() {
             report.next.push(format!(

@@ -5,6 +5,7 @@
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use base::retry::Retry;
 use diagnosis::view::{ClusterView, Target};
 use engine::{Failure, Step, StepId, StepText, refuse};
 use member_manager::view::RuntimeState;
@@ -22,6 +23,7 @@ use crate::steps::{ClusterOperation as _, MoveLeader};
 const MAX_OBSERVATION_AGE: Duration = Duration::from_secs(2);
 /// How long the other members may take to settle after the previous restart.
 const SETTLE_SECONDS: u32 = 15;
+const COMPARE_SECONDS: u32 = 5;
 /// A member cannot catch up without a quorum, so waiting for all of `--wait` would only prolong the outage.
 const QUORUM_DEADLINE: Duration = Duration::from_secs(180);
 
@@ -221,16 +223,18 @@ impl Step<Restart> for Verify {
         if restart.view().quorum.healthy_voters == 0 {
             return Ok(());
         }
-        restart.observe(/* with_hashes */ true).await?;
+        // A member that has just started can still be behind the last compaction.
+        let mut retry = Retry::for_seconds(COMPARE_SECONDS);
+        loop {
+            restart.observe(/* with_hashes */ true).await?;
+            if !restart.candidate().should_compare_again() || !retry.next_attempt() {
+                break;
+            }
+            restart.context.pause().await?;
+        }
         if !restart.context.is_locked() {
             // An interrupted process may have left its key, which otherwise expires.
             let _ = restart.context.release_etcd_lock().await;
-        }
-        for (member, why) in restart.candidate().survivor_hashes().missing {
-            restart.context.warn(&format!(
-                "the data of {} was not compared: {why}",
-                member.label()
-            ));
         }
         restart
             .candidate()

@@ -7,7 +7,7 @@
 use planner::{Command, Operation, Refusal, RefusalId};
 
 use super::{Candidate, cluster, quorum};
-use crate::view::learners::has_caught_up;
+use crate::view::learners::has_leader_log;
 use crate::view::{ClusterView, MemberView, Target};
 
 impl ClusterView<'_> {
@@ -64,7 +64,7 @@ impl Candidate<'_> {
             Some(member) if self.view.has_wrong_data(member.id()) => {
                 "has data that differs from the cluster's"
             }
-            Some(member) if !has_caught_up(&self.view, member) => {
+            Some(member) if !has_leader_log(&self.view, member) => {
                 "has not caught up with the leader"
             }
             Some(_) => return None,

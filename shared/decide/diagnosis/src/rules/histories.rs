@@ -151,7 +151,7 @@ impl ClusterView<'_> {
     }
 
     /// A check does not read every key.
-    fn with_listing_hint(&self, mut finding: Finding) -> Finding {
+    pub(super) fn with_listing_hint(&self, mut finding: Finding) -> Finding {
         finding.remedy.comparison = Some(self.commands().repair_command().to_string().into());
         finding
     }

@@ -43,6 +43,24 @@ impl MemberView<'_> {
 }
 
 impl ClusterView<'_> {
+    /// The member from which a new one gets its data.
+    pub fn healthy_leader(&self) -> Option<&MemberView<'_>> {
+        self.leader().filter(|it| it.health.is_healthy())
+    }
+
+    /// Whether a plan is likely to add or replace a member.
+    pub fn has_member_to_join(&self) -> bool {
+        let must_join = |member: &MemberView<'_>| match member.listed() {
+            Some(entry) => {
+                !entry.is_started() && member.is_down()
+                    || self.needs_new_data(member)
+                    || self.has_wrong_data(entry.id)
+            }
+            None => self.reason_to_join(member).is_some() && !self.is_retired(member),
+        };
+        self.quorum_holds() && self.members.iter().any(must_join)
+    }
+
     /// Advises finishing or cancelling the join of a member that was added, never joined, and is now down.
     pub(super) fn advise_finishing_join(
         &self,
@@ -172,7 +190,14 @@ impl ClusterView<'_> {
     /// another member's `--initial-cluster` but not in the member list.
     pub(super) fn explain_missing_voters(&self, mut finding: Finding) -> Finding {
         let mut choices = Vec::new();
+        let left_out = self.left_out_members();
         for missing in self.missing_members() {
+            if left_out
+                .iter()
+                .any(|it| it.host == missing.host && !self.names_node_of(it))
+            {
+                continue;
+            }
             let (name, host) = (&missing.name, &missing.host);
             finding.cause += &format!("; {name} was removed or never added");
             finding = finding.with_evidence(

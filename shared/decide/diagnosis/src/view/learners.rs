@@ -2,6 +2,8 @@
 
 //! Decides whether a learner has caught up or is stuck, and so whether it may be promoted or removed.
 
+use etcd_files::Comparison;
+
 use super::{ClusterView, MemberView};
 
 /// A learner can be promoted once its raft index reaches this share of the leader's (etcd
@@ -35,8 +37,15 @@ pub(crate) fn stall_reason(view: &ClusterView<'_>, member: &MemberView<'_>) -> O
     disconnection(view, member).or(is_overdue.then_some(Stall::Behind))
 }
 
-/// Whether the member is a learner whose promotion etcd would accept.
-pub(crate) fn has_caught_up(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
+/// A learner has caught up only if this agrees. The same log leads to other data if the leader's database has
+/// writes that its log lacks.
+pub(crate) fn learner_data(member: &MemberView<'_>) -> Comparison<String> {
+    let unread = || Comparison::not_compared("this check did not read its keys");
+    member.observed.learner_data.clone().unwrap_or_else(unread)
+}
+
+/// Whether the member is a learner whose promotion etcd would accept. etcd looks only at its log.
+pub(crate) fn has_leader_log(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     member
         .listed()
         .is_some_and(|entry| entry.is_learner && entry.is_started())

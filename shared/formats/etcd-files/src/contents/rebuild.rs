@@ -23,6 +23,21 @@ pub enum LogGap {
     Possible,
 }
 
+impl LogGap {
+    /// A sentence without its full stop, about the files of `leader`.
+    pub fn describe(self, leader: &str) -> String {
+        match self {
+            Self::Proved => format!(
+                "the database of {leader} has writes that its log lacks, and a new member would receive only that log"
+            ),
+            Self::Possible => format!(
+                "`--force-new-cluster` dropped writes from the log of {leader} that its database may have, and a new \
+                 member would receive only that log"
+            ),
+        }
+    }
+}
+
 impl Contents {
     /// `None` proves nothing, because damaged files and logs without their beginning are not judged.
     pub fn log_gap(&self) -> Option<LogGap> {

@@ -81,9 +81,21 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 .with_evidence("node", "its database stores a NOSPACE alarm"),
         );
     }
-    for Alarm { member_id, kind } in view.alarms() {
+    let mut alarms = view.alarms();
+    alarms.sort_by_key(|alarm| view.member(alarm.member_id).is_none());
+    for Alarm { member_id, kind } in alarms {
         let member = view.member(member_id);
         let subject = member.map_or(Subject::Cluster, MemberView::subject);
+        let evidence = format!("{kind} raised by member {member_id}");
+        // The alarm of a removed member is the same problem, with the same remedy.
+        if member.is_none()
+            && kind == AlarmKind::NoSpace
+            && view.needs_nospace_alarm()
+            && let Some(known) = findings.iter_mut().find(|it| it.id == NOSPACE.id)
+        {
+            *known = known.clone().with_evidence("alarm list", evidence);
+            continue;
+        }
         let finding = match kind {
             AlarmKind::Other => {
                 UNKNOWN_TYPE.finding(subject, "this tool does not know the alarm type")
@@ -96,9 +108,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             AlarmKind::NoSpace => nospace_finding(view, subject),
             AlarmKind::Corrupt => corrupt_finding(view, subject),
         };
-        findings.push(
-            finding.with_evidence("alarm list", format!("{kind} raised by member {member_id}")),
-        );
+        findings.push(finding.with_evidence("alarm list", evidence));
     }
 }
 

@@ -2,16 +2,17 @@
 
 //! Rules for learners that have not been promoted or are not catching up.
 
+use etcd_files::Comparison;
 use model::ProcessState;
 use planner::{Choice, Effect, Need};
 
 use crate::report::{Finding, Severity};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
-use crate::view::learners::{Stall, has_caught_up, leader_index, stall_reason};
+use crate::view::learners::{Stall, has_leader_log, leader_index, learner_data, stall_reason};
 
 pub(crate) const FAMILY: Family = Family {
     name: "learners",
-    rules: &[PRESENT, STALLED],
+    rules: &[PRESENT, STALLED, DATA_DIFFERS],
     check,
 };
 
@@ -44,21 +45,49 @@ pub(crate) const STALLED: Rule = Rule {
     reference: "https://etcd.io/docs/latest/learning/design-learner/",
 };
 
+const DATA_DIFFERS: Rule = Rule {
+    id: "learner-data-differs",
+    title: "a learner has other data than the leader",
+    severity: Severity::Degraded,
+    rank: rank::CAUSE,
+    condition: "a learner has applied the leader's log, but has another revision or other keys",
+    authority: "kubectl-etcd",
+    meaning: "etcd would promote it, because it compares only the logs. It would then serve wrong data.",
+    need: Need::NewData,
+    remedy: "Do not promote it. Replace it.",
+    reference: "https://etcd.io/docs/latest/learning/design-learner/",
+};
+
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     for (listed, member) in view.listed() {
-        if listed.is_learner && listed.is_started() {
-            findings.push(advise(view, member, learner_finding(view, member)));
+        if !listed.is_learner || !listed.is_started() {
+            continue;
         }
+        findings.push(match learner_data(member) {
+            Comparison::Differs(what) => {
+                let finding = DATA_DIFFERS.finding(member.subject(), what);
+                let finding = finding.with_evidence("status", index_text(view, member));
+                view.advise_replacement(finding, member)
+            }
+            Comparison::Agrees => advise(view, member, "It has caught up."),
+            Comparison::NotCompared(why) => {
+                let state = format!(
+                    "Its data was not compared, because {why}. The `node` command compares it first, and etcdctl does not."
+                );
+                advise(view, member, &state)
+            }
+        });
     }
 }
 
 /// Adds the next step: promote a learner in sync, start a stopped one, or remove a stalled one.
-fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding) -> Finding {
+fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, state_of_data: &str) -> Finding {
+    let mut finding = learner_finding(view, member);
     // This finding replaces the `even-voters` warning, so it must be at least as severe.
     if view.quorum.voters.is_multiple_of(2) {
         finding.severity = finding.severity.max(Severity::Warning);
     }
-    if !has_caught_up(view, member) {
+    if !has_leader_log(view, member) {
         let removal = view
             .remove_command(member)
             .filter(|_| finding.id == STALLED.id);
@@ -82,9 +111,9 @@ fn advise(view: &ClusterView<'_>, member: &MemberView<'_>, mut finding: Finding)
     match view.try_promote_command(member) {
         Ok(command) => finding
             .needing(Need::Join)
-            .with_remedy(
-                "It has caught up. Promote it, unless the tool that added it is still running.",
-            )
+            .with_remedy(format!(
+                "{state_of_data} Promote it, unless the tool that added it is still running."
+            ))
             .with_command(command),
         Err(blocker) => finding.blocked_by("Do not promote it yet", &blocker),
     }
@@ -118,7 +147,7 @@ fn learner_finding(view: &ClusterView<'_>, member: &MemberView<'_>) -> Finding {
         Some(Stall::NotPromoted) => {
             stalled("it has been running for more than 5 minutes without being promoted")
                 .with_severity(Severity::Warning)
-                .with_title("a learner is in sync and not promoted")
+                .with_title("a learner has the leader's log and is not promoted")
                 .with_evidence("status", index)
         }
         None => {

@@ -2,6 +2,8 @@
 
 //! Rules for the member list: its size, its entries, and how they match the nodes and endpoints.
 
+mod left_out;
+
 use std::collections::BTreeMap;
 
 use base::human::pluralize;
@@ -31,6 +33,8 @@ pub(crate) const FAMILY: Family = Family {
         MEMBER_WITHOUT_NODE,
         NODE_WITHOUT_MEMBER,
         UNLISTED_ADDRESS,
+        left_out::LEFT_OUT,
+        left_out::LOG_DIFFERS,
     ],
     check,
 };
@@ -161,7 +165,8 @@ pub(crate) const UNLISTED_ADDRESS: Rule = Rule {
     condition: "an endpoint or node that you named, or one on which etcd was found, matches no \
                 listed member; the severity is degraded if it accepts connections without \
                 responding, or if there are at least as many of them as voting members and the \
-                cluster was not recovered",
+                cluster was not recovered, and info if it was removed and is stopped while an odd number \
+                of at least three voters remains",
     authority: "kubectl-etcd",
     meaning: "The address may be outdated. It may also belong to a member that has your data, if the \
               cluster that answers was started with empty data directories. `kubectl etcd-health db \
@@ -180,6 +185,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(unusual_voter_count(view));
     check_nodes(view, findings);
     check_unlisted(view, findings);
+    left_out::check(view, findings);
 }
 
 /// Reports the machines (endpoints and nodes) that this check found but etcd's member list lacks.
@@ -216,7 +222,13 @@ fn check_unlisted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let aliases = possible_aliases(view, member);
         let mut finding = UNLISTED_ADDRESS.finding(member.subject(), cause);
         let may_join = !may_be_original_cluster || member.has_no_data();
-        if may_join && let Some(reason) = view.reason_to_join(member) {
+        if view.is_retired(member) {
+            "it was removed from the cluster, and its etcd is stopped"
+                .clone_into(&mut finding.cause);
+            finding = finding.with_severity(Severity::Info).with_remedy(
+                "Keep it stopped, and remove any access flag that names it. To add it again, use the `node` command.",
+            );
+        } else if may_join && let Some(reason) = view.reason_to_join(member) {
             reason.clone_into(&mut finding.cause);
             let text =
                 "The `node` command sets any old data aside, and adds the machine as a new member.";
@@ -268,7 +280,10 @@ fn is_unmatched(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
     }
     // The `logs` family reports a process that exited because its member was removed.
     let logged_state = member.log().map(|log| log.diagnosis.state);
-    if member.has_logged_removal() && logged_state == Some(etcd_logs::MemberState::Crashed) {
+    if member.has_logged_removal()
+        && logged_state == Some(etcd_logs::MemberState::Crashed)
+        && !view.is_retired(member)
+    {
         return false;
     }
     let Some(process) = &member.observed.process else {

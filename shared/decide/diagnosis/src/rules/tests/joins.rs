@@ -118,6 +118,54 @@ fn a_learner_explains_the_missing_voter_and_is_promoted_once_it_has_caught_up() 
 }
 
 #[test]
+fn a_learner_has_caught_up_only_if_its_data_agrees() {
+    use etcd_files::Comparison;
+
+    let differs = Comparison::Differs("its keys differ".to_owned());
+    for (comparison, id, advice) in [
+        (
+            Some(Comparison::Agrees),
+            "learner-present",
+            "It has caught up",
+        ),
+        (None, "learner-present", "Its data was not compared"),
+        (Some(differs), "learner-data-differs", "Do not promote it"),
+    ] {
+        let mut observation = over_ssh(3);
+        let member = member_mut(&mut observation, 3);
+        member.listed.as_mut().unwrap().is_learner = true;
+        member.process.as_mut().unwrap().started_at = Some(now());
+        member.learner_data = comparison;
+        let found = findings(observation);
+        let learner = found.iter().find(|it| it.id == id).unwrap();
+        assert!(learner.remedy.text.starts_with(advice), "{learner:?}");
+    }
+}
+
+#[test]
+fn the_alarm_of_a_removed_member_is_no_second_finding() {
+    let mut observation = over_ssh(3);
+    let alarms = [model::MemberId(1), crate::testing::id(2)].map(|member_id| model::Alarm {
+        member_id,
+        kind: model::AlarmKind::NoSpace,
+    });
+    for member in &mut observation.members {
+        member.alarms = Probe::answered(alarms.to_vec(), std::time::Duration::ZERO);
+    }
+    let mut found = findings(observation);
+    found.retain(|it| it.id == "alarm-nospace");
+    assert_eq!(found.len(), 1, "{found:?}");
+    assert_eq!(
+        found[0]
+            .evidence
+            .iter()
+            .filter(|it| it.source == "alarm list")
+            .count(),
+        2
+    );
+}
+
+#[test]
 fn a_wiped_member_is_replaced_and_not_started() {
     assert_eq!(advice(with_stopped_member(true)), [REPLACE_COMMAND]);
     assert_contains(

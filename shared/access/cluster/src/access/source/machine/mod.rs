@@ -24,6 +24,7 @@ pub use distributions::{InstallationSearch, find_installation, read_ahead};
 pub(crate) use host::addresses;
 pub use process::{RunningServer, running_servers};
 pub use raft_state::leader_has_entry;
+pub(crate) use raft_state::listed_member;
 pub use start::kubelet_break;
 pub(crate) use start::recognize;
 pub(crate) use storage::ProcessContext;

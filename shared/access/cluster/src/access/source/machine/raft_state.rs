@@ -59,7 +59,7 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
             stored
                 .iter()
                 .cloned()
-                .filter_map(listed)
+                .filter_map(listed_member)
                 .filter(|it| !removed_members.contains(&it.id)),
         );
         removed_members.extend(ids.iter().filter_map(|id| id.parse::<MemberId>().ok()));
@@ -110,7 +110,7 @@ pub(super) async fn add_logged_members(
         .inspect(&["members", &snap_dir, &wal_dir])
         .await
         .ok()?;
-    raft.members = members?.into_iter().filter_map(listed).collect();
+    raft.members = members?.into_iter().filter_map(listed_member).collect();
 
     Some(())
 }
@@ -120,7 +120,7 @@ fn wal_dir(storage: &StorageFacts) -> String {
     storage.wal_dir.clone().unwrap_or_else(default)
 }
 
-fn listed(member: etcd_files::Member) -> Option<ListedMember> {
+pub(crate) fn listed_member(member: etcd_files::Member) -> Option<ListedMember> {
     Some(ListedMember {
         id: member.id.parse().ok()?,
         name: member.name,
