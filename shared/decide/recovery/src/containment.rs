@@ -64,6 +64,9 @@ pub struct Judgement {
     pub shares_history: bool,
     /// The writes that the kept data lacks, although nothing shows that they took effect.
     pub unconfirmed_writes: usize,
+    /// The keys of the writes that a start would cut from the member's log. They were acknowledged only if the
+    /// other members have since gone back to older files, which no file shows.
+    pub discarded_keys: Vec<String>,
 }
 
 impl Containment {
@@ -102,6 +105,7 @@ impl Judgement {
             start_hazard: None,
             shares_history: false,
             unconfirmed_writes: 0,
+            discarded_keys: Vec::new(),
         }
     }
 }
@@ -131,6 +135,15 @@ pub fn judge(member: &Facts, overlap: &Overlap, circumstances: Circumstances) ->
     }
     if circumstances.kept_may_be_damaged && has_disputed_value(member, stored) {
         sign.get_or_insert(Sign::OtherValue);
+    }
+    // A recovery cannot vouch for the writes that a later leader discarded, because its voters may have lost them.
+    if circumstances.kept_may_be_damaged
+        && overlap
+            .discarded_keys
+            .iter()
+            .any(|key| key != model::LOCK_KEY)
+    {
+        sign.get_or_insert(Sign::OlderCopy);
     }
     // A restore starts the indexes again, so a log can be newer than a backup that has a higher index.
     let may_be_newer = member.has_received_database
@@ -176,6 +189,7 @@ pub fn judge(member: &Facts, overlap: &Overlap, circumstances: Circumstances) ->
         start_hazard,
         shares_history: logs_agree || stored.has_newest,
         unconfirmed_writes,
+        discarded_keys: overlap.discarded_keys,
     }
 }
 

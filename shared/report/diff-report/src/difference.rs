@@ -66,13 +66,15 @@ const HELPER_PREFIXES: [&str; 3] = [
     "/registry/events/kube-system/kubectl-etcd-",
 ];
 
+/// Every snapshot that an operation takes has its lock, and a comparison through the API server creates helper pods.
+pub(crate) fn is_ours(key: &str) -> bool {
+    key == model::LOCK_KEY || HELPER_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
+}
+
 impl Difference {
     pub fn add(&mut self, change: Change, key: String) {
         match change {
-            // Every snapshot that an operation takes has that operation's lock.
-            _ if key == model::LOCK_KEY => {}
-            // A comparison through the API server creates these itself.
-            _ if HELPER_PREFIXES.iter().any(|prefix| key.starts_with(prefix)) => {}
+            _ if is_ours(&key) => {}
             Change::OnlyInFirst => self.only_in_a.push(key),
             Change::Differs => self.different.push(key),
             Change::OnlyInSecond => self.only_in_b.push(key),
@@ -87,6 +89,31 @@ impl Difference {
         ] {
             keys.sort_unstable();
         }
+    }
+
+    /// Leaves out all but these keys of the side `a`, which are sorted. If the comparison was partial, a key in
+    /// which it found no difference is listed too.
+    #[must_use]
+    pub fn limited_to(mut self, keys: &[String]) -> Self {
+        for list in [
+            &mut self.only_in_a,
+            &mut self.different,
+            &mut self.only_in_b,
+        ] {
+            list.retain(|key| keys.binary_search(key).is_ok());
+        }
+        for key in keys {
+            if self.is_partial() && self.keys().all(|it| it != key) {
+                self.add(Change::OnlyInFirst, key.clone());
+            }
+        }
+        self
+    }
+
+    /// Every key that differs.
+    pub fn keys(&self) -> impl Iterator<Item = &String> {
+        let of_a = self.only_in_a.iter().chain(&self.different);
+        of_a.chain(&self.only_in_b)
     }
 
     #[must_use]

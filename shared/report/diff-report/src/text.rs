@@ -5,6 +5,7 @@
 use base::human::pluralize;
 use base::terminal::printable;
 
+use crate::difference::is_ours;
 use crate::groups::Groups;
 use crate::{Difference, Side};
 
@@ -86,12 +87,27 @@ impl Difference {
         [section(&heading, &self.only_in_a, limit), replaced].concat()
     }
 
-    /// Completes the sentence "This loses ...", if the side `a` of each difference is given up.
-    pub fn loss_of(all: &[Self]) -> String {
+    /// Names the objects among `keys` on one line. `None` if there are only leases, events and our own keys.
+    pub fn name_objects<'k>(keys: impl IntoIterator<Item = &'k String>) -> Option<String> {
+        let groups = Groups::of(keys.into_iter().filter(|key| !is_ours(key)));
+        (groups.objects > 0).then(|| groups.lines(GROUPS_IN_PLAN).join("; "))
+    }
+
+    fn lost_groups(all: &[Self]) -> Groups {
         let keys = all
             .iter()
             .flat_map(|one| one.only_in_a.iter().chain(&one.different));
-        let total = Groups::of(keys.collect::<std::collections::BTreeSet<_>>()).total();
+        Groups::of(keys.collect::<std::collections::BTreeSet<_>>())
+    }
+
+    /// The number with which [`Self::loss_of`] begins.
+    pub fn lost_objects(all: &[Self]) -> u64 {
+        Self::lost_groups(all).objects
+    }
+
+    /// Completes the sentence "This loses ...", if the side `a` of each difference is given up.
+    pub fn loss_of(all: &[Self]) -> String {
+        let total = Self::lost_groups(all).total();
         let names = all
             .iter()
             .map(|one| printable(&one.a.name))

@@ -15,7 +15,7 @@ use recovery::containment::Containment;
 use recovery::gate::{Exemption, Files, Item, Kept, Ledger, Reading, Verdict};
 
 use super::state::TargetState;
-use crate::member_files::comparison::{Basis, DataComparison, Subject};
+use crate::member_files::comparison::{Basis, CLUSTER, DataComparison, Subject};
 use crate::member_files::{losses, other_data};
 use crate::recover::Recovery;
 
@@ -28,6 +28,9 @@ pub(crate) struct OldData {
     without_comparison: Reading,
     pub others: Vec<OtherData>,
     pub difference: Option<Difference>,
+    /// The writes at the end of its log that the cluster has discarded. Every leader that loses its quorum leaves
+    /// such writes, so they are listed and kept, but need no consent.
+    last_writes: Option<Difference>,
     /// What a recovery from this data would give up.
     pub recovery_differences: Vec<Difference>,
     /// Whether the comparison was made while this run kept etcd from opening the files.
@@ -75,7 +78,11 @@ impl OldData {
     /// The sentences for the plan about data that could not be compared, and that no refusal names.
     pub fn notes(&self, member: &str) -> Vec<String> {
         let mut notes = self.ledger(member).notes("the cluster");
-        if let Some(unknown @ Containment::Unknown { sign: None, .. }) = self.containment() {
+        if self.last_writes.is_some() {
+            notes.push(format!(
+                "The log of {member} ends with writes that the cluster lacks. They were acknowledged only if the other members have gone back to older files, which no file shows. They stay in its old data."
+            ));
+        } else if let Some(unknown @ Containment::Unknown { sign: None, .. }) = self.containment() {
             notes.push(format!(
                 "So far, {}. The comparison is repeated before the member is removed.",
                 unknown.describe("this member", "the cluster")
@@ -86,10 +93,17 @@ impl OldData {
 
     /// The differences that a plan shows. Without consent, the choices of the refusal show them.
     pub fn accepted_differences(&self, options: &Options) -> Vec<Difference> {
+        let mut accepted = Vec::from_iter(self.last_writes.clone());
         if options.overrides(RefusalId::MoreDataThanHere) {
-            self.differences()
-        } else {
-            Vec::new()
+            accepted.extend(self.differences());
+        }
+        accepted
+    }
+
+    fn discarded_keys(&self) -> &[String] {
+        match &self.comparison {
+            Some(comparison) => &comparison.judgement.discarded_keys,
+            None => &[],
         }
     }
 }
@@ -124,6 +138,7 @@ impl TargetState {
             without_comparison: Reading::Exempt(Exemption::NoData),
             ..OldData::default()
         };
+        let earlier_keys = earlier.discarded_keys().to_vec();
         if has_files && !is_new {
             found.comparison = Some(Box::pin(subject.compare(earlier.comparison)).await);
         }
@@ -135,6 +150,12 @@ impl TargetState {
             found.others = Box::pin(other_data_of(&subject, &found)).await;
         }
         let needs_consent = found.containment().is_some_and(Containment::needs_consent);
+        if !needs_consent {
+            found.last_writes = match earlier.last_writes {
+                Some(known) if found.discarded_keys() == earlier_keys => Some(known),
+                _ => Box::pin(last_writes_of(&subject, &found)).await,
+            };
+        }
         self.old_data = found;
         if needs_consent {
             self.list_differences(context).await;
@@ -246,6 +267,20 @@ impl TargetState {
     }
 }
 
+async fn last_writes_of(subject: &Subject<'_>, current: &OldData) -> Option<Difference> {
+    let keys = current.discarded_keys();
+    Difference::name_objects(keys)?;
+    let difference = subject.difference(current.comparison.as_ref()?).await;
+    let difference = difference.unwrap_or_else(|| {
+        let mut unread = Difference::default();
+        unread.a.name.clone_from(&subject.target.name);
+        unread.a.limits.push("only its log was read".to_owned());
+        CLUSTER.clone_into(&mut unread.b.name);
+        unread
+    });
+    Some(difference.limited_to(keys)).filter(|it| it.keys().next().is_some())
+}
+
 async fn other_data_of(subject: &Subject<'_>, current: &OldData) -> Vec<OtherData> {
     let compared = subject
         .compare_others(current.comparison.as_ref())
@@ -301,5 +336,12 @@ pub(crate) fn report_facts(context: &Context) -> impl Iterator<Item = (&'static 
             losses::describe_old_data(Some(&run), &run.member),
         )
     });
-    compared.into_iter().chain(losses::fact(&run))
+    let mut facts = Vec::from_iter(compared);
+    // Nobody has confirmed these keys, so the report names them.
+    if !context.options.overrides(RefusalId::MoreDataThanHere) {
+        let listed = losses::load(&run);
+        let names = Difference::name_objects(listed.iter().flat_map(Difference::keys));
+        facts.extend(names.map(|names| ("last writes, only in the old data", names)));
+    }
+    facts.into_iter().chain(losses::fact(&run))
 }

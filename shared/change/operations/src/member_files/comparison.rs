@@ -25,7 +25,7 @@ use super::files::to_listed_member;
 use super::other_data::{self, ClusterMarks};
 use crate::nodes;
 
-const CLUSTER: &str = "the running cluster";
+pub(crate) const CLUSTER: &str = "the running cluster";
 
 pub(crate) struct Subject<'a> {
     pub context: &'a Context,
@@ -136,6 +136,9 @@ impl Subject<'_> {
             && self.view.has_writes_of(self.target)
         {
             judgement.containment = Containment::Contained;
+        }
+        if judgement.start_hazard.is_none() {
+            judgement.start_hazard = discard_hazard(&judgement.discarded_keys);
         }
         DataComparison {
             judgement,
@@ -407,6 +410,14 @@ impl Subject<'_> {
             .into_iter()
             .find_map(|(applies, sign)| applies.then_some(sign))
     }
+}
+
+/// Why a member must not start if that would cut the writes to these keys from its log.
+pub(crate) fn discard_hazard(keys: &[String]) -> Option<String> {
+    let names = Difference::name_objects(keys)?;
+    Some(format!(
+        "a start would erase the last writes in its log, which the other members lack and which may have been acknowledged: {names}"
+    ))
 }
 
 /// The member list in the database, or else in the log.

@@ -40,8 +40,12 @@ pub(crate) fn with_differences(choice: Choice, differences: &[Difference]) -> Ch
     if differences.is_empty() {
         return choice;
     }
-    let details = Difference::choice_lines(differences);
-    Choice { details, ..choice }.with_loss(Difference::loss_of(differences))
+    let counted = Choice {
+        details: Difference::choice_lines(differences),
+        lost_objects: Some(Difference::lost_objects(differences)),
+        ..choice
+    };
+    counted.with_loss(Difference::loss_of(differences))
 }
 
 /// Says what `run` found out about the data of `member` that it set aside.

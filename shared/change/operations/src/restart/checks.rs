@@ -10,6 +10,8 @@ use model::{Observation, WalIdentity};
 use planner::{Doubt, Refusal, RefusalId};
 
 use super::files::add_node_facts;
+use super::last_writes;
+use super::operation::is_running;
 use crate::abandon::lock_file_refusal;
 use crate::member::refusals::certificate::validity_problem;
 use crate::member_files::comparison::Subject;
@@ -86,7 +88,7 @@ pub(crate) async fn check_start(
         .and_then(|it| it.start_hazard)
         .filter(|_| view.start_safety(&member).hazard().is_none())
         .map(|why| {
-            let remedy = "Replace it instead. That command asks first if writes could be lost.";
+            let remedy = "Replace it instead, which keeps its old data. That command asks first if committed writes could be lost.";
             Refusal::new(
                 RefusalId::StartUnsafe,
                 format!("{} must not be started: {why}", target.name),
@@ -97,6 +99,9 @@ pub(crate) async fn check_start(
     let refusals = Vec::from_iter(in_data.or_else(|| view.start_refusal(&member)));
     Failure::check_refusals(context.options.mark_overridden(refusals))?;
 
+    if !view.may_start_members() && !is_running(&view, &member) {
+        Box::pin(last_writes::check(context, &view, &member, node)).await?;
+    }
     if member.has_damaged_files()
         && let Some((_, refusal)) = way_back::check(context, &view, target, Horizon::Restart)
             .await

@@ -4,6 +4,7 @@
 
 mod checks;
 mod files;
+mod last_writes;
 mod operation;
 mod steps;
 mod wait;

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use prost::Message as _;
 
 use super::facts::{Beginning, Condition, Facts};
+use super::objects::printable;
 use super::records::{DELETED, Record, digest};
 use crate::wal::messages::{ALARM_GET, ENTRY_NORMAL, Operation, Put, RaftRequest};
 use crate::wal::{FullEntry, Metadata, RecordKind, SnapshotRecord, State, visit_intact_records};
@@ -54,6 +55,26 @@ pub(super) struct LoggedPut {
     pub content: (u64, u64),
     pub index: u64,
     pub has_lease: bool,
+}
+
+impl Effect {
+    /// The keys that the request may have changed. A range is named by its first key.
+    pub fn keys(&self) -> Vec<String> {
+        let mut keys = Vec::new();
+        match self {
+            Self::Write(bytes) => {
+                let mut operation = Operation::decode(&bytes[..]).unwrap_or_default();
+                visit_operations(&mut operation, &mut |operation| {
+                    keys.extend(operation.put.as_ref().map(|it| printable(&it.key)));
+                    keys.extend(operation.delete.as_ref().map(|it| printable(&it.key)));
+                });
+            }
+            Self::Auth => keys.push("(users and roles)".to_owned()),
+            // A lease expires again, and an alarm is raised again.
+            Self::None | Self::RevokeLease(_) | Self::GrantLease(_) | Self::Alarm => {}
+        }
+        keys
+    }
 }
 
 impl Log {

@@ -189,7 +189,7 @@ fn combine(numbers: [u64; 3]) -> u64 {
     digest(numbers.map(u64::to_le_bytes).as_flattened())
 }
 
-fn printable(name: &[u8]) -> String {
+pub(super) fn printable(name: &[u8]) -> String {
     match str::from_utf8(name) {
         Ok(text) if !text.contains(|c: char| c.is_control() || c == '\\') => text.to_owned(),
         _ => name.escape_ascii().to_string(),

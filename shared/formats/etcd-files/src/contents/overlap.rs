@@ -36,6 +36,8 @@ pub struct Outline {
     entries: Vec<(u64, LogEntry)>,
     /// The digests of the keys and values that the log puts last, the newest first.
     last_puts: Vec<(u64, u64)>,
+    /// The entries that the member did not know to be committed, with the keys that they change.
+    unconfirmed: Vec<(u64, LogEntry, Vec<String>)>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -59,6 +61,8 @@ pub struct Overlap {
     pub is_database_from_kept_log: bool,
     /// The values at the end of the member's log that the kept data would have, if it had applied them.
     pub unmatched_puts: usize,
+    /// The keys of the member's last writes, if a leader with the kept log would discard them.
+    pub discarded_keys: Vec<String>,
 }
 
 impl Overlap {
@@ -77,6 +81,7 @@ impl Overlap {
                 ..self.kept
             },
             log: replayed.log,
+            discarded_keys: replayed.discarded_keys,
             log_contradicts_database: replayed.log_contradicts_database && !self.stored.has_newest,
             is_database_from_kept_log: replayed.is_database_from_kept_log,
             ..self
@@ -152,7 +157,12 @@ impl Contents {
         }
         let mut puts = Vec::from_iter(&self.log.puts);
         puts.sort_unstable_by_key(|put| std::cmp::Reverse(put.index));
+        let commit = self.facts.commit_index.max(self.facts.applied_index());
+        let unconfirmed = self.log.after(commit).iter().rev().take(NEWEST_ITEMS);
         Outline {
+            unconfirmed: unconfirmed
+                .map(|entry| (entry.index, entry.id, entry.effect.keys()))
+                .collect(),
             last_puts: puts.iter().take(LAST_PUTS).map(|put| put.content).collect(),
             facts: self.facts.clone(),
             depth: if is_all { Depth::All } else { depth },
@@ -172,6 +182,7 @@ impl Contents {
             kept: self.facts.clone(),
             log: self.log_overlap(member),
             unmatched_puts: self.unmatched_puts(&member.last_puts),
+            discarded_keys: self.discarded_keys(member),
             stored: self.record_overlap(&member.stored),
             replayed: self.record_overlap(&member.replayed[..committed]),
             has_last_replayed: member
@@ -214,6 +225,24 @@ impl Contents {
         } else {
             0
         }
+    }
+
+    fn discarded_keys(&self, member: &Outline) -> Vec<String> {
+        let mut discarded = Vec::new();
+        // Only a log that ends in a later term overrules another.
+        let ends = self.log.entries.last().zip(member.entries.last());
+        if ends.is_none_or(|(kept, (_, own))| kept.id.term <= own.term) {
+            return discarded;
+        }
+        for (index, entry, keys) in &member.unconfirmed {
+            let is_replaced = self.log.entry(*index).is_some_and(|kept| kept != *entry);
+            if is_replaced || *index > self.facts.last_index {
+                discarded.extend(keys.iter().cloned());
+            }
+        }
+        discarded.sort_unstable();
+        discarded.dedup();
+        discarded
     }
 
     fn log_overlap(&self, member: &Outline) -> LogOverlap {

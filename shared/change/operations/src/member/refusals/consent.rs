@@ -4,6 +4,7 @@
 
 use base::shell::quote;
 use engine::Options;
+use recovery::containment::Containment;
 use recovery::gate::{Entry, Files, Reading};
 
 use planner::{Choice, Command, KeptData, Refusal, RefusalId};
@@ -126,6 +127,12 @@ pub(crate) fn data_choices(
         replace.with_loss(format!("any writes that only {name} has")),
         &old.differences(),
     )];
+    // The cluster has since changed or deleted whatever differs, so no write is lost.
+    if old.containment() == Some(&Containment::Contained)
+        && old.ledger(member).needing_consent().next().is_none()
+    {
+        choices[0].lost_objects = Some(0);
+    }
     // A recovery refuses data that was made for other machines, and a log alone.
     if overrides.contains(&RefusalId::NotTheMember) {
         return choices;
