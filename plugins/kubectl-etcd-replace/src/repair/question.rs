@@ -6,8 +6,8 @@ use base::error::{Kind, ShownError};
 use base::list::add_new;
 use diagnosis::report::Assessment;
 use engine::interrupt::cancel_on_interrupt;
-use operations::data_choice;
 use operations::repair::Work;
+use operations::{data_choice, recover};
 use planner::{
     Choice, Command, KeptData, Need, Operation, Plan, Refusal, RefusalId, Remedy, Step, StepKind,
 };
@@ -42,7 +42,17 @@ impl Repair {
         assessment: &mut Assessment,
     ) -> Result<Question, ShownError> {
         if self.refusals.is_empty() {
-            self.compare_choices(&mut assessment.plan).await?;
+            // The first join finds the same fault, and knows what the recovery would lose.
+            let mut plan = assessment.plan.clone();
+            let is_fault = |step: &Step| step.findings == [RefusalId::LogDiffers.as_str()];
+            let has_faulty_log = plan.steps.first().is_some_and(is_fault);
+            if has_faulty_log {
+                plan.steps.remove(0);
+            }
+            self.compare_choices(&mut plan, has_faulty_log).await?;
+            if !self.refusals.is_empty() {
+                assessment.plan = plan;
+            }
         }
         let Some(step) = assessment
             .plan
@@ -61,6 +71,8 @@ impl Repair {
             }
         }
         add_further_choices(&mut choices, &outlook.choices);
+        // The further members can change which choice loses least.
+        let mut remedy = step.remedy.clone().with_choices(choices);
 
         let waiting = self.waiting_for_recovery(assessment);
         let overrides = open(&self.refusals)
@@ -71,7 +83,7 @@ impl Repair {
             ..Answers::default()
         };
         let only_needs_overrides = open(&self.refusals).all(|it| OVERRIDES.contains(&it.id));
-        for choice in &mut choices {
+        for choice in &mut remedy.choices {
             let mut access_flags = self.environment.options.access_flags.clone();
             let (mut answers, keeps_cluster) = match work_of(choice) {
                 Some((work, flags)) => {
@@ -91,6 +103,7 @@ impl Repair {
                 None => (None, false),
             };
             if let Some(answers) = &mut answers {
+                Box::pin(self.add_needs_of_recovery(choice, answers)).await?;
                 // The earlier answers still apply to the rest of the plan, but each loss is accepted only once.
                 answers.add(&Answers {
                     keep: None,
@@ -114,9 +127,63 @@ impl Repair {
             }
             question.answers.push(answers);
         }
-        let remedy = &mut assessment.plan.steps[0].remedy;
-        (remedy.choices, remedy.comparison) = (choices, None);
+        remedy.comparison = None;
+        assessment.plan.steps[0].remedy = remedy;
         Ok(question)
+    }
+
+    /// A replacement offers a recovery without having planned it. This adds what that recovery would ask next.
+    async fn add_needs_of_recovery(
+        &self,
+        choice: &mut Choice,
+        answers: &mut Answers,
+    ) -> Result<(), ShownError> {
+        let Some((
+            Work::Keep(KeptData::Member {
+                source,
+                salvage,
+                overwrite,
+                accept_data_loss,
+            }),
+            flags,
+        )) = work_of(choice)
+        else {
+            return Ok(());
+        };
+        if open(&self.refusals).all(|it| it.id != RefusalId::LogDiffers) {
+            return Ok(());
+        }
+        let environment = self.with_access(self.answered_environment(), flags)?;
+        let flags = recover::Choices {
+            source: Some(source),
+            salvage,
+            overwrite,
+            accept_data_loss,
+            ..self.answers.for_recovery()
+        };
+        let opened = Box::pin(data_choice::recovery_refusals(environment, flags));
+        let refusals = match cancel_on_interrupt(opened).await {
+            Err(error) if error.kind() == Kind::Interrupted => return Err(error),
+            Err(error) => {
+                let line = format!("The recovery could not be planned: {}.", error.message());
+                choice.details.push(line);
+                return Ok(());
+            }
+            Ok(refusals) => refusals,
+        };
+        for refusal in open(&refusals) {
+            let sentence = &refusal.sentence;
+            if OVERRIDES.contains(&refusal.id) {
+                add_new(&mut answers.overridden, [refusal.id]);
+                choice.details.push(format!("Accepts that {sentence}."));
+            } else {
+                let remedy = refusal.to_remedy().text;
+                choice.details.push(format!(
+                    "This command needs one more answer, because {sentence}. {remedy}"
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// The nodes that cannot join before a recovery. It joins only those that the members' files still list.
@@ -134,10 +201,18 @@ impl Repair {
     }
 
     /// Compares the data of the decisions with which the plan begins. The first that turns out to be a choice of data
-    /// is asked first, because a join assumes that the running cluster has the right data.
-    async fn compare_choices(&mut self, plan: &mut Plan) -> Result<(), ShownError> {
+    /// is asked first, because a join assumes that the running cluster has the right data. With a faulty log, every
+    /// join is such a choice.
+    async fn compare_choices(
+        &mut self,
+        plan: &mut Plan,
+        has_faulty_log: bool,
+    ) -> Result<(), ShownError> {
         for (position, step) in plan.steps.clone().iter().enumerate() {
-            if step.kind == StepKind::Automatic {
+            if has_faulty_log && !matches!(step.operation(), Some((Operation::Replace { .. }, _))) {
+                continue;
+            }
+            if step.kind == StepKind::Automatic && !has_faulty_log {
                 break;
             }
             if step.remedy.all_commands().all(Command::is_read_only) {
@@ -145,7 +220,7 @@ impl Repair {
             }
             let is_about_data = expects_loss(step)
                 || matches!(step.operation(), Some((Operation::CompareFiles, _)));
-            if !is_about_data && rejoined_by(step).is_none() {
+            if !is_about_data && rejoined_by(step).is_none() && !has_faulty_log {
                 break;
             }
             let own_flags = &self.environment.options.access_flags[..];
@@ -365,6 +440,8 @@ fn add_further_choices(choices: &mut Vec<Choice>, further: &[Choice]) {
                     .to_owned();
                 let losses = Vec::from_iter(first.loses.iter().chain(&choice.loses).cloned());
                 first.loses = Some(losses.join("; and "));
+                // Members of one history have the same objects, so a sum would count them twice.
+                first.lost_objects = first.lost_objects.max(choice.lost_objects);
                 // The first line describes the side that is kept, which is the same.
                 first.details.extend(choice.details.iter().skip(1).cloned());
             }

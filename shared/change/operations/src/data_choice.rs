@@ -68,6 +68,16 @@ pub async fn prepare(
     Ok(refusals)
 }
 
+/// Why a recovery with these flags would be refused. Changes nothing.
+pub async fn recovery_refusals(
+    mut environment: Environment,
+    flags: Choices,
+) -> Result<Vec<Refusal>, ShownError> {
+    environment.options.aside_dir = None;
+    let recovery = Box::pin(Recovery::open(environment, flags)).await?;
+    Ok(recovery.summary().refusals)
+}
+
 /// Why `repair` does not run this recovery by itself. Where only a loss is in the way, each recovery that would be
 /// accepted is a choice. `flags` are those with which it was opened.
 pub(crate) async fn of_recovery(
