@@ -151,6 +151,9 @@ fn the_alarm_of_a_removed_member_is_no_second_finding() {
     });
     for member in &mut observation.members {
         member.alarms = Probe::answered(alarms.to_vec(), std::time::Duration::ZERO);
+        if let Probe::Answered { value, .. } = &mut member.status {
+            value.db_size_bytes = 8 << 30;
+        }
     }
     let mut found = findings(observation);
     found.retain(|it| it.id == "alarm-nospace");

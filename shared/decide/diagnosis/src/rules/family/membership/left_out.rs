@@ -53,7 +53,7 @@ pub(super) fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             .map(|flags| Command::check(Plugin::Health.line_with("", &flags)));
         let choices = [
             Choice::new(
-                format!("If {host} is still the address of {name}, include its node in the check."),
+                format!("If it is still at {host}, include its node in the check."),
                 check,
             ),
             Choice::new(
