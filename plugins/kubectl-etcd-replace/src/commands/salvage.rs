@@ -13,7 +13,7 @@ use base::plugin::Plugin;
 use base::shell::quote;
 use clap::Args;
 use cli::output::Printer;
-use cli::system::sync_dir;
+use cli::system::{DiskSpace, RESERVED_PERCENT, sync_dir};
 use cluster::data::LocalInput;
 use diagnosis::distributions::restore_snapshot;
 use engine::interrupt::cancel_on_interrupt;
@@ -221,6 +221,17 @@ async fn rebuild<'a>(
         report.review_file = Some(review_file);
     }
     if may_write(&report.summary) {
+        let disk = DiskSpace::of(parent).map_err(cannot_write(parent))?;
+        // The draft already takes its space.
+        if let Some(missing) = disk.and_then(|it| it.shortfall(0)) {
+            return Err(ShownError::refused(format!(
+                "no snapshot was written, because it would leave less than {RESERVED_PERCENT}% of the disk of {parent:?} free"
+            ))
+            .with_hint(format!(
+                "free {} MB there, or name a file on another disk",
+                missing.div_ceil(1_000_000)
+            )));
+        }
         let renamed = std::fs::rename(&draft, &target).and_then(|()| sync_dir(parent));
         renamed.map_err(cannot_write(&args.file))?;
         let distribution = args.directories.iter().find_map(|dir| distribution_of(dir));
