@@ -19,6 +19,7 @@ pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
             member_entries = skipped_for_member(member);
         }
         member_entries.extend(unknown_address(member));
+        member_entries.extend(unread_recovery_lock(member));
         member_entries.extend(unread_node(member));
         if member.is_voter()
             && member.answers_as_listed
@@ -70,6 +71,14 @@ fn unread_node(member: &MemberView<'_>) -> Option<SkippedChecks> {
         .process
         .is_none()
         .then(|| skipped(member, &checks, reason))
+}
+
+/// Only a lock file on a node shows an unfinished recovery of another machine. Each recovery raises the revision.
+fn unread_recovery_lock(member: &MemberView<'_>) -> Option<SkippedChecks> {
+    let was_recovered = member.observed.status.value()?.header.revision >= model::REVISION_BUMP;
+    let reason = "its lock file is only read with `--ssh` or `--via local`";
+    (was_recovered && member.host().is_none())
+        .then(|| skipped(member, &["unfinished recovery"], reason))
 }
 
 /// Reports the address check as skipped if the node was read but showed no IP address. This also
@@ -147,6 +156,18 @@ mod tests {
     use crate::rules::assess;
     use crate::testing::{cluster, fail_all_probes, member_mut};
     use model::{Probe, ProbeErrorKind};
+
+    #[test]
+    fn a_recovered_cluster_says_that_no_lock_file_was_read() {
+        let mut observation = cluster(1);
+        let member = member_mut(&mut observation, 1);
+        member.process = None;
+        if let Probe::Answered { value, .. } = &mut member.status {
+            value.header.revision = model::REVISION_BUMP;
+        }
+        let mut skipped = assess(observation).skipped_checks.into_iter();
+        assert!(skipped.any(|it| it.checks == ["unfinished recovery"]));
+    }
 
     #[test]
     fn missing_input_is_listed_for_the_members_that_answered() {
