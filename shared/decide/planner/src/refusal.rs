@@ -38,7 +38,7 @@ impl RefusalId {
         match self {
             Self::HasQuorum => Some("--overwrite"),
             Self::NewerDataExists => Some("--accept-data-loss"),
-            Self::BackupDoesNotFit | Self::CannotStart => Some("--even-if-would-fail"),
+            Self::CannotStart => Some("--even-if-would-fail"),
             _ => self.override_flag(),
         }
     }
