@@ -44,7 +44,7 @@ pub(crate) const RESTORE_STEPS: &[&str] = &[
 impl ClusterView<'_> {
     pub fn recover_dry_run_command(&self) -> Command {
         let is_all_damaged =
-            self.voters().count() > 0 && self.voters().all(|m| m.has_lost_its_data());
+            self.voters().count() > 0 && self.voters().all(|m| m.has_logged_damage());
         // `--salvage` is harmless: `recover` ignores it if it finds an undamaged database and log after all.
         match is_all_damaged {
             // `repair` recovers by itself if a log is whole, and the comparison advises a salvage otherwise.

@@ -246,11 +246,15 @@ impl<'a> MemberView<'a> {
 
     /// Whether a restart cannot bring the member back: its files are damaged, or it formed its own cluster.
     pub(crate) fn has_lost_its_data(&self) -> bool {
-        let cause = || self.log()?.diagnosis.cause.as_ref();
         !self.answers_as_listed
             && (health::lists_only_itself(self.observed)
-                || cause().is_some_and(damages_data)
+                || self.has_logged_damage()
                 || !self.damage().is_empty())
+    }
+
+    pub(crate) fn has_logged_damage(&self) -> bool {
+        let cause = self.log().and_then(|log| log.diagnosis.cause.as_ref());
+        !self.answers_as_listed && cause.is_some_and(damages_data)
     }
 
     pub fn label(&self) -> &'a str {
