@@ -111,9 +111,13 @@ impl<S: Site> Incident<S> {
             choices.insert(0, vec![command.to_owned()]);
         }
         for commands in &mut choices {
-            commands.retain(|it| it.contains("etcd-replace ") || it.contains("systemctl "));
+            commands.retain(|it| {
+                it.contains("etcd-replace ") || it.contains("systemctl ") || it.starts_with("rm ")
+            });
         }
         choices.retain(|commands| !commands.is_empty() && commands.iter().all(is_true));
+        // A script that has a backup to restore names it itself.
+        choices.retain(|commands| commands.iter().all(|it| !it.contains("--snapshot BACKUP")));
         choices
     }
 
@@ -127,6 +131,14 @@ impl<S: Site> Incident<S> {
     /// Stops at the first command that fails, as a person would.
     fn run_printed(&mut self, commands: &[String]) -> Result<(), Fault> {
         for command in commands {
+            if let Some(files) = command.strip_prefix("rm ") {
+                self.show(&format!("\n> $ {command}\n"));
+                for file in shlex::split(files).unwrap() {
+                    std::fs::remove_file(file).unwrap();
+                }
+                self.last_output = Output::default();
+                continue;
+            }
             let mut line = command.replace(" --dry-run", "");
             if line.contains("etcd-replace ") && !line.contains(" --yes") {
                 line += " --yes";
