@@ -325,6 +325,16 @@ impl Site for Simulated {
             words[0], "kubectl",
             "the simulated workstation cannot run {command}"
         );
+        // Only ssh is simulated, so any other access would reach the real network.
+        let is_direct = |it: &String| {
+            ["--endpoints", "--docker-", "--via"]
+                .iter()
+                .any(|flag| it.starts_with(flag))
+        };
+        assert!(
+            !words.iter().any(is_direct),
+            "the simulation has no route for {command}"
+        );
         let running = Running::start(&words[1..], pause_at);
         let output = running.wait();
         self.paused = output.is_none().then_some(running);

@@ -133,7 +133,8 @@ impl<S: Site> Incident<S> {
         for command in commands {
             if let Some(files) = command.strip_prefix("rm ") {
                 self.show(&format!("\n> $ {command}\n"));
-                for file in shlex::split(files).unwrap() {
+                let files = files.replace('~', self.site.home().to_str().unwrap());
+                for file in shlex::split(&files).unwrap() {
                     std::fs::remove_file(file).unwrap();
                 }
                 self.last_output = Output::default();
