@@ -124,29 +124,44 @@ impl ClusterView<'_> {
         oldest != newest && newest != revision
     }
 
-    /// Compares the voters that answer. The difference names their groups.
+    /// Compares the voters that answer. One voter of several has nobody to agree with.
     pub fn compare_data(&self) -> Comparison<String> {
-        let (hashes, voters) = (self.compare_hashes(|_| true), self.responding_members());
-        let voters = Vec::from_iter(voters.filter(|it| it.is_voter()));
+        match self.voters().filter(|it| it.answers_as_listed).count() {
+            1 if self.quorum.voters == 1 => Comparison::Agrees,
+            0 | 1 => Comparison::not_compared("no other voter responds"),
+            _ => self.compare_voters(|_| true),
+        }
+    }
+
+    /// What an operation checks before it says that the members hold the same data.
+    pub fn compare_healthy_voters(&self) -> Comparison<String> {
+        self.compare_voters(|it| it.health.is_healthy())
+    }
+
+    /// The difference names the groups of members.
+    fn compare_voters(&self, select: impl Fn(&MemberView<'_>) -> bool) -> Comparison<String> {
+        let hashes = self.compare_hashes(&select);
         if hashes.differs() {
             return Comparison::Differs(hashes.describe());
         }
-        for (a, b) in voters
-            .iter()
-            .flat_map(|a| voters.iter().map(move |b| (a, b)))
-        {
-            if self.data_differs(a, b) {
-                return Comparison::Differs(format!("{} and {} disagree", a.label(), b.label()));
+        // The revisions can show a difference without a hash.
+        for (member, _) in &hashes.missing {
+            let mut others = self
+                .voters()
+                .filter(|it| it.answers_as_listed && select(it));
+            if let Some(other) = others.find(|it| self.data_differs(member, it)) {
+                let (name, other) = (member.label(), other.label());
+                return Comparison::Differs(format!("{name} and {other} disagree"));
             }
         }
-        let answering = self.voters().filter(|it| it.answers_as_listed).count();
         match hashes.missing.first() {
-            _ if answering == 1 && self.quorum.voters == 1 => Comparison::Agrees,
-            _ if answering < 2 => Comparison::not_compared("no other voter responds"),
-            Some((member, why)) if self.observation.hash_revision.is_some() => {
+            Some(_) if self.observation.hash_revision.is_none() => {
+                Comparison::not_compared("no hashes were requested")
+            }
+            Some((member, why)) => {
                 Comparison::NotCompared(format!("{} has no comparable hash: {why}", member.label()))
             }
-            Some(_) => Comparison::not_compared("no hashes were requested"),
+            None if hashes.groups.is_empty() => Comparison::not_compared("no voter is healthy"),
             None => Comparison::Agrees,
         }
     }

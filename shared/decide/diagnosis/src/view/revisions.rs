@@ -3,7 +3,6 @@
 //! Whether a member has applied the same entries as the others but reached a lower revision.
 //! HashKV cannot show that, because it is compared at a revision that all members have.
 
-use etcd_files::Comparison;
 use model::{Probe, ProbeErrorKind, Status};
 
 use super::{ClusterView, MemberView, labels};
@@ -22,19 +21,6 @@ impl ClusterView<'_> {
     pub(crate) fn has_lost_writes(&self, member: &MemberView<'_>) -> bool {
         matches!(member.observed.learner_data, Some(Comparison::Differs(_)))
             || self.has_agreeing_quorum(&self.voters_ahead_of(member))
-    }
-
-    /// What an operation may say about the data at its end.
-    pub fn compare_healthy_voters(&self) -> Comparison<String> {
-        let hashes = self.compare_hashes(|it| it.health.is_healthy());
-        match hashes.missing.first() {
-            _ if hashes.differs() => Comparison::Differs(hashes.describe()),
-            Some((member, why)) => {
-                Comparison::NotCompared(format!("{} has no comparable hash: {why}", member.label()))
-            }
-            None if hashes.groups.is_empty() => Comparison::not_compared("no voter is healthy"),
-            None => Comparison::Agrees,
-        }
     }
 
     /// Whether `members` contains a quorum that has the same data, as far as `data_differs` can tell.
