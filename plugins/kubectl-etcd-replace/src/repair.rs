@@ -57,6 +57,8 @@ pub struct Repair {
     dropped_steps: Vec<Step>,
     /// Whether `refusals` only concern a join that the cluster does not need.
     is_join_optional: bool,
+    /// The starts that were refused until another operation has finished.
+    postponed_starts: Vec<Operation>,
     shown_problems: BTreeSet<String>,
     is_question_shown: bool,
     /// The cluster and its hosts, as they were last printed.
@@ -100,6 +102,7 @@ impl Repair {
             refusals: Vec::new(),
             dropped_steps: Vec::new(),
             is_join_optional: false,
+            postponed_starts: Vec::new(),
             shown_problems: BTreeSet::new(),
             is_question_shown: false,
             shown_scope: String::new(),
@@ -298,9 +301,11 @@ impl Repair {
                     self.environment.printer.warning(&warning);
                 }
                 // These depend on the state of the other members, which has changed.
+                let postponed = std::mem::take(&mut self.postponed_starts);
                 self.progress.tried.retain(|it| {
                     *it == operation
-                        || !matches!(it, Operation::Resume { .. } | Operation::CompareFiles)
+                        || !(matches!(it, Operation::Resume { .. } | Operation::CompareFiles)
+                            || postponed.contains(it))
                 });
             }
             Ok(Performed::NothingToDo) => {}
@@ -319,6 +324,9 @@ impl Repair {
                     return Ok(Next::Continue(Box::new(next)));
                 }
                 let (kind, remedy) = step_after(&refusals, refused);
+                if kind == StepKind::Automatic && matches!(operation, Operation::Restart { .. }) {
+                    self.postponed_starts.push(operation);
+                }
                 self.replace_first_step(&mut assessment.plan, kind, remedy);
                 self.refusals = refusals;
                 return Ok(Next::Continue(Box::new(assessment)));
