@@ -286,7 +286,7 @@ fn unlisted_finding(
     let process = member.observed.process.as_ref()?;
     let has_exited_without_removal =
         process.state == ProcessState::Exited && !member.has_logged_removal();
-    if !log.is_crash_cause(cause) {
+    if !log.is_crash_cause(cause) || view.is_retired(member) {
         return None;
     }
     let mut finding = to_finding(member, log, cause);
