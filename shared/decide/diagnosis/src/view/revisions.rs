@@ -3,6 +3,7 @@
 //! Whether a member has applied the same entries as the others but reached a lower revision.
 //! HashKV cannot show that, because it is compared at a revision that all members have.
 
+use etcd_files::Comparison;
 use model::{Probe, ProbeErrorKind, Status};
 
 use super::{ClusterView, MemberView, labels};
