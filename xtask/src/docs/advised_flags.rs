@@ -20,6 +20,7 @@ const RECOVERY: &str = "repair recover resume";
 /// Which commands can print the messages below a path. The longest match applies.
 #[rustfmt::skip]
 const AUDIENCES: &[(&str, &str)] = &[
+    ("plugins/commit.rs", ""),
     ("plugins/docker-inspect-run", "inspect-run"),
     ("plugins/docker-inspect-run/src/install.rs", "install-plugin"),
     ("plugins/kubectl-etcd-health", "health"),

@@ -60,6 +60,7 @@ impl ClusterView<'_> {
     pub fn recover_command_with(&self, options: &str) -> Command {
         // `recover` replaces the data of a working cluster without that flag only if it is visibly split.
         let overwrites = options.starts_with(" --source ")
+            && !options.contains(" --overwrite")
             && crate::view::has_quorum(self.observation)
             && self.histories().len() < 2
             && !self.has_diverged();

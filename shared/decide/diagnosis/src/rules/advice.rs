@@ -4,16 +4,12 @@
 //! the advice explains the reason (a *blocker*) instead. A member is `listed` if it is in the member list.
 
 use base::shell::quote;
-use model::{Distribution, ProbeErrorKind, ProcessState, Version, Via};
+use model::{Distribution, ProbeErrorKind, ProcessState, Via};
 use planner::{Choice, Command, Effect, Hazard, Need, Operation, Refusal, RefusalId, Remedy};
 
 use crate::blockers::Candidate;
 use crate::report::Finding;
 use crate::view::{ClusterView, MemberView, Target, labels, process_state};
-
-/// From this Kubernetes release on, kubeadm points a control-plane kubelet at its own node's API
-/// server, which uses only its own node's etcd member (`ControlPlaneKubeletLocalMode`).
-const KUBELET_LOCAL_MODE: Version = Version::new(1, 33, 0);
 
 /// Begins the advice against a replacement.
 const NOT_YET: &str = "Do not replace it yet";
@@ -404,13 +400,9 @@ impl<'a> ClusterView<'a> {
         }
     }
 
-    /// Whether the node drops out of Kubernetes while its member is down. See `KUBELET_LOCAL_MODE`.
+    /// Whether the node drops out of Kubernetes while its member is down.
     pub(super) fn kubelet_depends_on(&self, member: &MemberView<'_>) -> bool {
-        let kubernetes = self.observation.kubernetes.as_ref();
-        let version = kubernetes.and_then(|k| k.version.as_ref()?.parse().ok());
-        self.observation.distribution() == Some(Distribution::Kubeadm)
-            && version >= Some(KUBELET_LOCAL_MODE)
-            && member.observed.node.is_some()
+        crate::view::health::kubelet_depends_on(self.observation, member.observed)
     }
 }
 

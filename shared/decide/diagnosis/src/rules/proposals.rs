@@ -4,7 +4,8 @@
 
 use planner::{Activity, Hazard, Need, Plan, Proposal, Remedy, StartSafety, Urgency};
 
-use super::family::{files, storage};
+use super::family::membership::left_out;
+use super::family::{files, identity, storage};
 use super::rank;
 use crate::blockers::would_fail;
 
@@ -13,6 +14,26 @@ use crate::view::log_reading::MEMBER_ID_MISMATCH;
 use crate::view::{ClusterView, MemberView};
 
 pub(super) fn plan(view: &ClusterView<'_>, findings: &mut [Finding]) -> Plan {
+    // These two assume that the running members have the only data, so a choice between members comes first.
+    let is_last_resort = |it: &Finding| {
+        it.id == left_out::LOG_DIFFERS.id
+            || (it.id == identity::CLUSTER_REPLACED.id && !view.has_replaced_larger_cluster())
+    };
+    if findings.iter().any(is_last_resort) {
+        let mut others = Vec::from_iter(findings.iter().filter(|it| !is_last_resort(it)).cloned());
+        let steps = plan_all(view, &mut others).steps;
+        let mut choices = steps.iter().flat_map(|it| &it.remedy.choices);
+        if choices.any(|it| it.loses.is_some()) {
+            for finding in findings.iter_mut().filter(|it| is_last_resort(it)) {
+                let text = "Check again once you have chosen which data to keep.";
+                finding.remedy = Remedy::new(Need::Attention, [], text, []);
+            }
+        }
+    }
+    plan_all(view, findings)
+}
+
+fn plan_all(view: &ClusterView<'_>, findings: &mut [Finding]) -> Plan {
     let mut proposals = Vec::new();
     for (position, finding) in findings.iter_mut().enumerate() {
         proposals.extend(proposals_of(view, position, finding));

@@ -4,11 +4,16 @@
 
 use etcd_logs::MemberState;
 use model::{
-    MemberObservation, Observation, Probe, ProbeError, ProbeErrorKind, ProcessState, ReadProbe, Via,
+    Distribution, MemberObservation, Observation, Probe, ProbeError, ProbeErrorKind, ProcessState,
+    ReadProbe, Version, Via,
 };
 
 use super::log_reading::LogReading;
 use crate::report::MemberHealth;
+
+/// From this Kubernetes release on, kubeadm points a control-plane kubelet at its own node's API
+/// server, which uses only its own node's etcd member (`ControlPlaneKubeletLocalMode`).
+const KUBELET_LOCAL_MODE: Version = Version::new(1, 33, 0);
 
 /// Decides a member's health. A voter is healthy if it answered a linearizable read with the listed
 /// cluster and member ids. A learner needs a serializable read. An unreachable member is unknown,
@@ -119,12 +124,15 @@ fn health_after_error(
     // A pod's status is not trusted here, because the Kubernetes API keeps it after the machine is gone.
     let is_seen_on_node = member.process.as_ref().is_some_and(|p| p.pod.is_none());
     let is_crashing = process_state(member) == Some(ProcessState::Restarting);
-    // Its kubelet has just served a log that ends in a crash, so the machine is there and etcd is not.
+    // Its log ends in a crash, which also explains why its kubelet opens no tunnel.
     let is_tunnelled = matches!(
         observation.access.via,
         Via::ApiPortforward | Via::ApiExec | Via::ApiHelper
     );
-    let has_crashed_pod = is_tunnelled && is_crashing && member.is_heard_by_peers != Some(true);
+    let has_crashed_pod = is_tunnelled
+        && is_crashing
+        && kubelet_depends_on(observation, member)
+        && member.is_heard_by_peers != Some(true);
     match error.kind {
         ProbeErrorKind::NoRoute | ProbeErrorKind::Other if has_crashed_pod => {
             unhealthy("is in a crash loop")
@@ -189,6 +197,14 @@ fn health_after_rejection(
     } else {
         unknown(reason)
     }
+}
+
+pub(crate) fn kubelet_depends_on(observation: &Observation, member: &MemberObservation) -> bool {
+    let kubernetes = observation.kubernetes.as_ref();
+    let version = kubernetes.and_then(|k| k.version.as_ref()?.parse().ok());
+    observation.distribution() == Some(Distribution::Kubeadm)
+        && version >= Some(KUBELET_LOCAL_MODE)
+        && member.node.is_some()
 }
 
 fn all_refuse(observation: &Observation) -> bool {

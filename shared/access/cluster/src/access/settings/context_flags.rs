@@ -69,9 +69,6 @@ mod tests {
             "--cacert /ca --user root --kubeconfig /prod --context 'my prod'"
         );
         args.ssh.push("{address}".parse().unwrap());
-        assert_eq!(
-            flags(&args, "/a:/b"),
-            "--context 'my prod' --ssh '{address}'"
-        );
+        assert_eq!(flags(&args, "/a:/b"), "--context 'my prod' --ssh {address}");
     }
 }

@@ -76,7 +76,7 @@ const NOT_COMPARED: Rule = Rule {
     meaning: "HashKV reads the whole database and can time out. Hashes are comparable only at the \
               same compact revision. Until they are compared, the members may hold different data.",
     need: Need::Attention,
-    remedy: "Run the check again. After a timeout, raise `--command-timeout`. If etcd denies the \
+    remedy: "Run the check again, after a timeout with a larger `--command-timeout`. If etcd denies the \
              request, log in as a user with the role root.",
     reference: "https://etcd.io/docs/latest/op-guide/data_corruption/",
 };

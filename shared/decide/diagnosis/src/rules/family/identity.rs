@@ -160,6 +160,13 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(possible_split(view));
 }
 
+impl ClusterView<'_> {
+    pub(crate) fn has_replaced_larger_cluster(&self) -> bool {
+        let earlier = self.observation.access.replaced_cluster.as_ref();
+        earlier.is_some_and(|it| it.members > self.listed().count())
+    }
+}
+
 /// Reports that the cache of an earlier run records another history at these addresses.
 fn replaced_cluster(view: &ClusterView<'_>) -> Option<Finding> {
     let access = &view.observation.access;
@@ -177,7 +184,7 @@ fn replaced_cluster(view: &ClusterView<'_>) -> Option<Finding> {
         .flat_map(|it| &it.observed.process);
     let mut commands =
         Vec::from_iter(processes.filter_map(|it| Some(view.commands().stop_command(it)?.into())));
-    let undo = if earlier.members > view.listed().count() {
+    let undo = if view.has_replaced_larger_cluster() {
         finding = finding.with_effects(view.effects(Effect::Stop, view.responding_members()));
         commands.push(view.recover_dry_run_command());
         let text = "If it was started by mistake, stop it, and compare the members' files. Name every node of the earlier cluster in the access flags.";

@@ -72,7 +72,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             Comparison::Agrees => advise(view, member, "It has caught up."),
             Comparison::NotCompared(why) => {
                 let state = format!(
-                    "Its data was not compared, because {why}. The `node` command compares it first, and etcdctl does not."
+                    "Its data was not compared, because {why}; unlike etcdctl, the `node` command compares it first."
                 );
                 advise(view, member, &state)
             }

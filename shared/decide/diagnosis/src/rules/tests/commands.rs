@@ -220,6 +220,11 @@ fn a_node_that_fails_with_its_member_is_reached_over_ssh() {
         commands(&observation),
         ["kubectl etcd-replace node n2 --ssh '{address}'"]
     );
+    assert!(
+        crate::rules::assess(observation.clone())
+            .summary
+            .contains("is down (n2)")
+    );
     // Before 1.33 the node does not depend on its member, so the machine may be gone.
     observation.kubernetes.as_mut().unwrap().version = Some("v1.32.9".to_owned());
     assert_eq!(commands(&observation), [""; 0]);
