@@ -7,6 +7,7 @@ mod bad_input;
 mod completion;
 mod election;
 mod files;
+mod history;
 mod incident;
 mod journald;
 mod local;

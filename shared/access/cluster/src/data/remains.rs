@@ -28,7 +28,7 @@ impl MemberRemains {
             let comparison = compare_with_others(&view, member);
             if let Comparison::Differs(others) = &comparison {
                 return Err(format!(
-                    "the data of {label} differs from that of {others}, so it was not searched. To search it anyway, use `--from {label}:/DATA_DIRECTORY`"
+                    "the data of {label} differs from that of {others}, so it was not searched. To search it anyway, use `undelete --from {label}:/DATA_DIRECTORY`"
                 ));
             }
             let files = member_files(settings, member.observed, label).await;

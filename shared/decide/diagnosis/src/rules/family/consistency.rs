@@ -247,6 +247,10 @@ fn not_compared(view: &ClusterView<'_>) -> Option<Finding> {
     let names: Vec<_> = missing.iter().map(|(m, _)| m.label()).collect();
     let cause = format!("no comparable hash is available for {}", names.join(", "));
     let mut finding = NOT_COMPARED.finding(Subject::Cluster, cause);
+    // A member that is not healthy has a finding that says more.
+    if missing.iter().all(|(it, _)| !it.health.is_healthy()) && !view.compactions_differ() {
+        finding.severity = Severity::Info;
+    }
     for (member, reason) in missing {
         finding = finding.with_member_evidence("HashKV", member, reason);
     }

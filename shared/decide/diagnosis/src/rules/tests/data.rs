@@ -110,7 +110,7 @@ fn hashes_of_other_compactions_or_revisions_are_not_compared() {
         value.revision = 991;
     }
     assert!(
-        only(observation, Verdict::Healthy)[0]
+        only(observation, Verdict::Warning)[0]
             .text
             .contains("revision 991")
     );
