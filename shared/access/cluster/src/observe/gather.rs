@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::assign::{PeerTls, assign, endpoints_by_member};
-use super::hash_revision::{LATEST, lowest_revisions, with_several_compactions};
+use super::hash_revision::{LATEST, lowest_revisions, most_common, with_several_compactions};
 use super::http_listener::HttpListeners;
 use super::process_match::peer_endpoints;
 use super::recheck::{self, RecheckReason};
@@ -36,6 +36,9 @@ use crate::access::{Access, ExpectedCluster, SourceResult};
 /// How long to wait for more answers after the first before choosing the revision for HashKV. A
 /// member that answers later is asked for the same revision.
 const HASH_REVISION_WAIT: Duration = Duration::from_millis(80);
+
+/// How often the members are asked for their latest hashes until they answer for the same revision.
+const LATEST_HASH_ROUNDS: u8 = 4;
 
 #[derive(Clone, Debug, Default)]
 pub struct ObserveOptions {
@@ -223,8 +226,8 @@ struct Collector {
     hash_deadline: Option<Instant>,
     /// The revision for HashKV of each cluster that answers, once they are fixed.
     hash_revisions: Option<BTreeMap<ClusterId, i64>>,
-    /// The clusters whose members have been asked for the hash of their latest revision.
-    hashed_at_latest: BTreeSet<ClusterId>,
+    /// The clusters whose members have been asked for the hash of their latest revision, and how often.
+    hashed_at_latest: BTreeMap<ClusterId, u8>,
     /// The clusters that were hashed again because their members reported different compactions.
     hashed_after_compaction: BTreeSet<ClusterId>,
     /// Whether to probe the endpoints in each etcd process's flags, even if the process is found late.
@@ -255,7 +258,7 @@ impl Collector {
             cluster_uids: BTreeMap::new(),
             hash_deadline: None,
             hash_revisions: None,
-            hashed_at_latest: BTreeSet::new(),
+            hashed_at_latest: BTreeMap::new(),
             hashed_after_compaction: BTreeSet::new(),
             should_probe_processes: matches!(access.report.via, Via::Docker | Via::Ssh)
                 && !options.only_known,
@@ -288,6 +291,9 @@ impl Collector {
                 self.probe_stored_members(&access.expected.members);
                 self.hash_again_if_compacted();
                 self.hash_again_if_compacting();
+                if self.tasks.is_empty() {
+                    self.align_latest_hashes();
+                }
                 if self.tasks.is_empty() {
                     break;
                 }
@@ -545,7 +551,8 @@ impl Collector {
             let revision = if lowest > *tried {
                 *tried = lowest;
                 lowest
-            } else if self.hashed_at_latest.insert(cluster) {
+            } else if !self.hashed_at_latest.contains_key(&cluster) {
+                self.hashed_at_latest.insert(cluster, 1);
                 // etcd 3.4 rejects even the revision of the compaction, at which an idle cluster can stay.
                 LATEST
             } else {
@@ -567,17 +574,42 @@ impl Collector {
             if !self.hashed_after_compaction.insert(cluster) {
                 continue;
             }
-            for response in self.responses.clone() {
-                let is_answer = |(endpoint, hash): &(Endpoint, Probe<HashKv>)| {
-                    *endpoint == response.endpoint
-                        && hash
-                            .value()
-                            .is_some_and(|it| it.header.cluster_id == cluster)
-                };
-                if let Some(position) = self.hashes.iter().position(is_answer) {
-                    self.hashes.remove(position);
-                    self.spawn_hash(&response, revision);
-                }
+            if revision == LATEST {
+                self.hashed_at_latest.entry(cluster).or_insert(1);
+            }
+            self.repeat_hashes(cluster, revision);
+        }
+    }
+
+    /// A write can arrive between the requests for the latest hashes, or before them.
+    fn align_latest_hashes(&mut self) {
+        for (cluster, rounds) in self.hashed_at_latest.clone() {
+            let answers = self.hashes.iter().filter_map(|(_, hash)| hash.value());
+            let answers = Vec::from_iter(answers.filter(|it| it.header.cluster_id == cluster));
+            let Some((revision, count)) = most_common(&answers) else {
+                continue;
+            };
+            let revisions = self.hash_revisions.get_or_insert_default();
+            revisions.insert(cluster, revision);
+            if count < answers.len() && rounds < LATEST_HASH_ROUNDS {
+                self.hashed_at_latest.insert(cluster, rounds + 1);
+                self.repeat_hashes(cluster, LATEST);
+            }
+        }
+    }
+
+    /// Asks the members of `cluster` that have answered with a hash for another.
+    fn repeat_hashes(&mut self, cluster: ClusterId, revision: i64) {
+        for response in self.responses.clone() {
+            let is_answer = |(endpoint, hash): &(Endpoint, Probe<HashKv>)| {
+                *endpoint == response.endpoint
+                    && hash
+                        .value()
+                        .is_some_and(|it| it.header.cluster_id == cluster)
+            };
+            if let Some(position) = self.hashes.iter().position(is_answer) {
+                self.hashes.remove(position);
+                self.spawn_hash(&response, revision);
             }
         }
     }

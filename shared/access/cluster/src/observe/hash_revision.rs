@@ -41,6 +41,17 @@ pub(super) fn with_several_compactions<'h>(
     several
 }
 
+/// Returns the revision of the largest group of comparable hashes, and the size of that group.
+pub(super) fn most_common(hashes: &[&HashKv]) -> Option<(i64, usize)> {
+    let mut counts = BTreeMap::new();
+    for hash in hashes {
+        let key = (hash.revision, hash.compact_revision);
+        *counts.entry(key).or_default() += 1;
+    }
+    let ((revision, _), count) = counts.into_iter().max_by_key(|(_, count)| *count)?;
+    Some((revision, count))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
