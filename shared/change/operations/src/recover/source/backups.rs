@@ -210,8 +210,12 @@ impl Recovery {
             .with_hint("reach that node with `--ssh`, or copy the file to this machine"));
         };
         let copy = self.unpacked_snapshot();
-        self.verify_and_read_revision(&backup, &copy).await?;
-        // kubeadm's copy has only now got its checksum.
+        // Like a file on this machine, it is compared with the cluster once the members have been read.
+        let summary = self.fetch_and_check(&backup, &copy).await?;
+        if summary.has_checksum || !backup.is_kubeadm_copy() || state_if_sound(&summary).is_none() {
+            return Ok(summary);
+        }
+        append_checksum(&copy).await?;
         check_database(&copy, &self.context).await
     }
 
