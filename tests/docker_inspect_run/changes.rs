@@ -124,11 +124,7 @@ fn one_argument_is_changed_and_said() {
 fn a_change_that_matches_nothing_is_an_error() {
     let engine = sid();
     let name = etcd(engine, "nomatch");
-    for change in [
-        ["--set-arg", "no-such=1"],
-        ["--unset-arg", "no-such"],
-        ["--unset-env", "NO_SUCH"],
-    ] {
+    for change in [["--unset-arg", "no-such"], ["--unset-env", "NO_SUCH"]] {
         let out = tool(engine, &[&change[..], &[&name]].concat());
         assert_eq!(
             (out.code, out.stdout.as_str()),
@@ -138,6 +134,9 @@ fn a_change_that_matches_nothing_is_an_error() {
         );
         out.assert_stderr("nothing to change");
     }
+    // The README's example adds a flag that the member does not have.
+    let added = tool(engine, &["--set-arg", "log-level=debug", &name]).ok();
+    assert_contains(&added, "--log-level=debug");
     engine.remove(&name);
 }
 

@@ -40,7 +40,7 @@ for n in 1 2 3; do
         --listen-client-urls $client --advertise-client-urls $client \
         --listen-peer-urls $peer --initial-advertise-peer-urls $peer 2> log$n &
 done
-$etcdctl --command-timeout 30s get a
+ETCDCTL_COMMAND_TIMEOUT=30s $etcdctl get a
 for round in $(seq 40); do
     head -c 500000 /dev/zero | tr '\0' x | $etcdctl put a || break
     sleep 0.1

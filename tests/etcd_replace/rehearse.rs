@@ -162,6 +162,8 @@ fn only_its_own_certificates_are_served(stand: &Stand, member: &Value) {
         curl.args([
             "curl",
             "--insecure",
+            // The peer port hands HTTP/2 to its gRPC server.
+            "--http1.1",
             "--noproxy",
             "*",
             "--max-time",
