@@ -71,6 +71,14 @@ fn the_caches_are_read() {
     parse_whole::<MetricSample>(&first("cache/metrics"));
 }
 
+/// The term and the UID were added by hand to the topology above.
+#[test]
+fn the_evidence_of_a_lost_history_is_read() {
+    let cached: Topology = parse_whole(&read(fixture("../format-lost-history/topology.json")));
+    assert_eq!(cached.term, Some(4));
+    assert!(cached.cluster_uid.is_some());
+}
+
 /// First written by commit d8acf73.
 #[test]
 fn the_definition_of_a_systemd_member_is_read() {

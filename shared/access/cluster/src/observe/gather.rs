@@ -4,6 +4,7 @@
 //! follows member lists and processes to new endpoints, and hashes each cluster at one revision. `observe`
 //! then chooses one member list, matches the results to its members, and adds the follow-up measurements.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -551,8 +552,8 @@ impl Collector {
             let revision = if lowest > *tried {
                 *tried = lowest;
                 lowest
-            } else if !self.hashed_at_latest.contains_key(&cluster) {
-                self.hashed_at_latest.insert(cluster, 1);
+            } else if let Entry::Vacant(rounds) = self.hashed_at_latest.entry(cluster) {
+                rounds.insert(1);
                 // etcd 3.4 rejects even the revision of the compaction, at which an idle cluster can stay.
                 LATEST
             } else {
