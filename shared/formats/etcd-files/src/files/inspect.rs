@@ -187,6 +187,20 @@ fn check_wal_from_snapshot(
         snapshot_index = wal_snapshot_index;
         wal = check(Some(wal_snapshot_index.unwrap_or(0)))?;
     }
+    // A member that received a snapshot when it joined keeps a first segment that is named after entry 0.
+    if let Some(first) = wal.first_entry
+        && files.kind == FilesKind::DataDir
+        && !wal.has_damage_in_needed_segments()
+        && first.index.saturating_sub(1) > snapshot_index.unwrap_or(0)
+    {
+        let fault = FileFault::new(FileFaultKind::StartMissing {
+            snapshot_index: snapshot_index.unwrap_or(0),
+            first_index: first.index,
+        });
+        report
+            .faults
+            .push(fault.with_messages(&["slice bounds out of range"]));
+    }
     if let (Some(path), Some(database)) = (&files.database, &mut report.database) {
         let file = open_file(path)?;
         let open = |name: &str| FileSource::open(&dir.join(name));

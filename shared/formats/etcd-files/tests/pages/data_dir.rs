@@ -164,6 +164,18 @@ fn an_unrecorded_raft_snapshot_is_a_warning_if_an_older_start_exists() {
 }
 
 #[test]
+fn a_member_that_joined_late_needs_its_raft_snapshot() {
+    let mut member = Member::new(18);
+    member.segment(0, (16, 20), Some(15));
+    assert_eq!(
+        faults(&inspect_member(&member)),
+        single_fault("start_missing", "damage")
+    );
+    member.raft_snapshot(15);
+    assert_eq!(inspect_member(&member).verdict, Verdict::Sound);
+}
+
+#[test]
 fn the_database_that_came_with_a_snapshot_is_checked_when_etcd_would_take_it() {
     let mut member = Member::new(3);
     member.segment(0, (1, 20), Some(15));
