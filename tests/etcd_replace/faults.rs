@@ -37,17 +37,17 @@ macro_rules! faults {
 }
 
 faults! {
-    multiref: "db-multiref", [advised_repair];
-    page_oob: "db-oob", [advised_repair];
-    page_beyond_end: "db-sigbus", [advised_repair];
+    multiref: "db-multiref", [repair_asks_nothing];
+    page_oob: "db-oob", [repair_asks_nothing];
+    page_beyond_end: "db-sigbus", [repair_asks_nothing];
     page_zeroed: "db-badtype", [cells::listed_started_crash_looping];
-    meta_both: "db-open", [advised_repair];
-    db_truncated: "db-sigbus", [advised_repair];
+    meta_both: "db-open", [repair_asks_nothing];
+    db_truncated: "db-sigbus", [repair_asks_nothing];
     db_locked: "db-locked", [refusals::a_database_held_by_another_process_is_put_back_as_it_was];
-    wal_record: "wal-crc", [advised_repair];
-    wal_tail: "raft-tocommit", [advised_repair];
-    wal_head: "files-damaged", [advised_repair];
-    wal_missing: "already-bootstrapped", [advised_repair];
+    wal_record: "wal-crc", [repair_asks_nothing];
+    wal_tail: "raft-tocommit", [repair_asks_nothing];
+    wal_head: "files-damaged", [repair_asks_nothing];
+    wal_missing: "already-bootstrapped", [repair_asks_nothing];
     stale_data_after_removal: "member-removed", [cells::not_listed_crash_looping];
     wiped_new_other_list: "cluster-id-mismatch", [cells::listed_unstarted_running_silent];
     wrong_peer_url: "peerurl-nomatch", [];
@@ -122,6 +122,15 @@ fn run_advice(stand: &Stand, flag: &str) -> Output {
 
 fn advised_repair(stand: &Stand) {
     run_advice(stand, "--yes").good();
+    stand.assert_whole();
+}
+
+fn repair_asks_nothing(stand: &Stand) {
+    let advice = lab::advised_replacement(&stand.diagnose(&[]).json()).unwrap();
+    // The access flags follow `node NAME`.
+    let access = advice[2..].iter().map(String::as_str);
+    let words = Vec::from_iter(["repair", "--yes"].into_iter().chain(access));
+    stand.plain(&words).good();
     stand.assert_whole();
 }
 

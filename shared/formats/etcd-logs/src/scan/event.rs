@@ -290,7 +290,9 @@ impl Scanner<'_> {
             ("version", &mut identity.version),
         ] {
             if let Some(value) = values.get(name) {
-                *slot = Some(sanitize(value));
+                // etcd logs the ids as 0 if its write-ahead log is empty.
+                let is_no_id = matches!(name, "member" | "cluster") && value == "0";
+                *slot = (!is_no_id).then(|| sanitize(value));
             }
         }
         if let Some(version) = values.get("version").and_then(|v| parse_version_numbers(v)) {
