@@ -73,8 +73,12 @@ pub async fn recreate(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
         printer.warning(&visible(warning));
     }
     match &outcome.old {
-        // What is kept of a container with `--rm` is a copy without the files.
-        Some(old) if let (Some(files), None) = (&files, &plan.auto_removed) => {
+        Some(old) if plan.auto_removed.is_some() => {
+            printer.note(&format!(
+                "--rm removed the old container with its files; \"{old}\" has its settings and volumes; remove it with `docker rm {old}`"
+            ));
+        }
+        Some(old) if let Some(files) = &files => {
             printer.note(&format!(
                 "the old container is stopped and kept as \"{old}\"; only it has {files}"
             ));
@@ -182,6 +186,7 @@ fn print_plan(plan: &Plan, printer: Printer) {
         "\"{}\" will be {}; a new container from image \"{}\" will replace it",
         plan.name,
         match (plan.was_running, plan.remove_old) {
+            _ if plan.auto_removed.is_some() => "stopped, which removes it",
             (true, false) => "stopped and kept",
             (true, true) => "stopped, and removed at the end",
             (false, false) => "kept",

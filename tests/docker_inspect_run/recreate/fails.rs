@@ -172,7 +172,7 @@ fn a_vanishing_container_is_held_and_brought_back() {
     assert_eq!(starts(engine, &name, 2), 2, "its data is gone");
     assert_eq!(names(engine, &name), [name.as_str()]);
 
-    go(engine, &name).good();
+    go(engine, &name).assert_exit(0, &["--rm removed the old container with its files"]);
     assert_eq!(engine.inspect(&name)["HostConfig"]["AutoRemove"], true);
     assert_made_anew(engine, &name, "no", 2);
     engine.remove(&name);
