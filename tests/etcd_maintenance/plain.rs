@@ -99,3 +99,21 @@ fn snapshots_stop_at_the_reserve_and_the_alarm_can_still_be_cleared() {
         ],
     );
 }
+
+#[test]
+fn a_wipe_is_reported_without_a_ca() {
+    let script = r#"
+ip link set lo up
+ip address add 192.0.2.1/32 dev lo
+url=http://192.0.2.1:2379
+export ETCDCTL_COMMAND_TIMEOUT=30s
+start() { $1 --data-dir $3 --listen-client-urls $url --advertise-client-urls $url 2> log & $2 --endpoints $url get a; }
+start $1 $2 old
+$2 --endpoints $url put a 1
+kubectl etcd-health --endpoints $url --fail-on critical
+kill $! && wait
+start $1 $2 new
+kubectl etcd-health --endpoints $url || echo "wiped: $?"
+"#;
+    run(script, &["[cluster-started-anew]", "wiped: 5"]);
+}

@@ -59,7 +59,11 @@ impl Opener {
     pub(super) fn cache_keys(&self, seeds: &[Endpoint], tls: &TlsMaterial) -> CacheKeys {
         let context = self.context.as_ref();
         let context = context.filter(|_| self.settings.is_selected_by_context(self.via));
-        CacheKeys::new(context, seeds, tls).reached_with(&self.settings.flags)
+        let keys = CacheKeys::new(context, seeds, tls).reached_with(&self.settings.flags);
+        match self.via {
+            Via::Endpoints => keys.or_addresses(seeds),
+            _ => keys,
+        }
     }
 
     /// Starts searching the user's Docker engines for etcd containers, or returns `None` without engines.
@@ -140,7 +144,10 @@ impl Opener {
         }
         let expected = ExpectedCluster {
             earlier: cached.clone(),
-            members: cached.map(|topology| topology.members).unwrap_or_default(),
+            members: match cached {
+                Some(topology) if !cache_keys.may_match_another_site() => topology.members,
+                _ => Vec::new(),
+            },
             named: self.named,
         };
         Access {

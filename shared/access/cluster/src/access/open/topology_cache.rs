@@ -66,9 +66,12 @@ impl Topology {
 
 const SCHEMA: &str = "kubectl-etcd/topology/v1";
 
+/// Stands in for the CA in the keys of [`CacheKeys::or_addresses`].
+const ONLY_ADDRESSES: &str = "http";
+
 /// The lookup keys of a topology: its kubeconfig context and its endpoints.
 ///
-/// A key must never match another cluster, so it includes the CA. Two sites with the same private
+/// A key must never lead to another cluster, so it includes the CA. Two sites with the same private
 /// network can share context names, addresses and even the cluster id, which derives from addresses.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CacheKeys {
@@ -98,6 +101,20 @@ impl CacheKeys {
             self.ca = Some(fingerprint(&logins));
         }
         self
+    }
+
+    /// Lets the addresses that the user named be keys, if they are plain HTTP and nothing else names the cluster.
+    pub(super) fn or_addresses(mut self, named: &[Endpoint]) -> Self {
+        let is_unnamed = self.context.is_none() && self.ca.is_none();
+        if is_unnamed && !self.endpoints.is_empty() && named.iter().all(|it| !it.tls) {
+            self.ca = Some(ONLY_ADDRESSES.to_owned());
+        }
+        self
+    }
+
+    /// Whether a match may be another site's cluster. It is then compared, but its members are not contacted.
+    pub(super) fn may_match_another_site(&self) -> bool {
+        self.ca.as_deref() == Some(ONLY_ADDRESSES)
     }
 
     fn all(&self) -> BTreeSet<String> {
