@@ -41,11 +41,11 @@ fn assert_no_alarm(answer: &Output) {
     assert_eq!(report["quorum"]["healthy_voters"], 3);
 }
 
-fn write_and_compact(etcd: &EtcdProcesses) {
+fn write_and_compact(etcd: &EtcdProcesses) -> lab::Result<()> {
     let put = etcd.etcdctl(0).args(["put", "key", "value", "-wjson"]);
-    let answer: Value = serde_json::from_str(&put.ok().unwrap()).unwrap();
+    let answer: Value = serde_json::from_str(&put.ok()?).unwrap_or_default();
     let revision = answer["header"]["revision"].to_string();
-    etcd.etcdctl(1).args(["compact", &revision]).ok().unwrap();
+    etcd.etcdctl(1).args(["compact", &revision]).ok().map(drop)
 }
 
 #[test]
@@ -56,7 +56,7 @@ fn writes_and_compactions_raise_no_alarm_in_fifty_checks() {
         let answers = std::thread::scope(|scope| {
             scope.spawn(|| {
                 while !is_done.load(Relaxed) {
-                    write_and_compact(&etcd);
+                    write_and_compact(&etcd).unwrap();
                 }
             });
             let answers = Vec::from_iter((0..50).map(|_| check(&etcd, home.path())));
