@@ -4,7 +4,6 @@
 
 use planner::{Activity, Hazard, Need, Plan, Proposal, Remedy, StartSafety, Urgency};
 
-use super::family::membership::left_out;
 use super::family::{files, identity, storage};
 use super::rank;
 use crate::blockers::would_fail;
@@ -14,10 +13,9 @@ use crate::view::log_reading::MEMBER_ID_MISMATCH;
 use crate::view::{ClusterView, MemberView};
 
 pub(super) fn plan(view: &ClusterView<'_>, findings: &mut [Finding]) -> Plan {
-    // These two assume that the running members have the only data, so a choice between members comes first.
+    // A restore assumes that the running members have the only data, so a choice between members comes first.
     let is_last_resort = |it: &Finding| {
-        it.id == left_out::LOG_DIFFERS.id
-            || (it.id == identity::CLUSTER_REPLACED.id && !view.has_replaced_larger_cluster())
+        it.id == identity::CLUSTER_REPLACED.id && !view.has_replaced_larger_cluster()
     };
     if findings.iter().any(is_last_resort) {
         let mut others = Vec::from_iter(findings.iter().filter(|it| !is_last_resort(it)).cloned());

@@ -2,7 +2,7 @@
 
 //! Rules for the member list: its size, its entries, and how they match the nodes and endpoints.
 
-pub(crate) mod left_out;
+mod left_out;
 
 use std::collections::BTreeMap;
 
