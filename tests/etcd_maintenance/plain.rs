@@ -49,7 +49,8 @@ $etcdctl alarm list | grep NOSPACE
 
 free() { df -k --output=avail disk | tail -1; }
 fallocate -l $(($(free) - 75000))K disk/filler
-flags="--endpoints http://127.0.0.1:2379 --snapshot-dir disk"
+flags="--endpoints http://127.0.0.1:2379"
+export XDG_STATE_HOME=$PWD/disk
 for round in 1 2 3 4 5 6; do
     kubectl etcd-replace snapshot $flags || echo "snapshot: $?"
     sleep 1
@@ -110,10 +111,10 @@ export ETCDCTL_COMMAND_TIMEOUT=30s
 start() { $1 --data-dir $3 --listen-client-urls $url --advertise-client-urls $url 2> log & $2 --endpoints $url get a; }
 start $1 $2 old
 $2 --endpoints $url put a 1
-kubectl etcd-health --endpoints $url --fail-on critical
+kubectl etcd-health --endpoints $url --fail-on degraded
 kill $! && wait
 start $1 $2 new
 kubectl etcd-health --endpoints $url || echo "wiped: $?"
 "#;
-    run(script, &["[cluster-started-anew]", "wiped: 5"]);
+    run(script, &["[cluster-started-anew]", "wiped: 4"]);
 }
