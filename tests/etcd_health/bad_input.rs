@@ -38,8 +38,18 @@ fn write(folder: &Path, name: &str, text: &str) -> String {
 
 #[test]
 fn nothing_that_says_where_etcd_is() {
+    // The plugin would otherwise find the machine's engine, and the processes of other tests.
+    let alone = "mount -t tmpfs tmpfs /run && exec \"$0\"";
+    let args = [
+        "-mnpf",
+        "--mount-proc",
+        "sh",
+        "-c",
+        alone,
+        crate::support::PLUGIN,
+    ];
     complains(
-        &Run::new().run(),
+        &Run::with("unshare").args(args).run(),
         2,
         "cannot find an etcd cluster",
         "--docker-host",

@@ -82,7 +82,7 @@ fn a_node_whose_etcd_and_engine_are_dead_still_tells_why_and_names_the_others() 
         "the file is named: {evidence}"
     );
     assert!(
-        evidence.contains("kubectl etcd-health db /var/lib/etcd")
+        evidence.contains("/var/lib/etcd on this machine")
             && evidence.contains("the page is referenced more than once"),
         "the database was read: {evidence}"
     );

@@ -21,6 +21,7 @@ const TOP: &[(&str, &str)] = &[
     ("db-locked", "db-locked"),
     ("wal-record", "wal-crc"),
     ("wal-tail", "raft-tocommit"),
+    ("wal-head", "unlisted-fatal"),
     // kubeadm's manifest names the members that there were when this one joined.
     ("wal-missing", "count-unequal"),
     ("stale-data-after-removal", "member-removed"),

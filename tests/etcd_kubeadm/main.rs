@@ -57,6 +57,14 @@ fn a_node_that_fails_with_its_member_is_repaired() {
 }
 
 #[test]
+fn a_crash_with_an_unknown_message_is_repaired() {
+    let stand = Stand::new();
+    stand.lab.inject("wal-head", 1);
+    stand.wait_served();
+    chain!(stand: workstation::the_advised_ssh_command_repairs_the_cluster);
+}
+
+#[test]
 fn a_member_is_replaced_on_its_node_and_duplicate_names_are_refused() {
     let stand = Stand::new();
     // The manifest of the last node does not change, so its new pod has the UID of the old one.

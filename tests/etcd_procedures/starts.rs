@@ -15,8 +15,8 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
         let script = format!("cd {directory}; {script}; chown -R etcd: .");
         lab.shell(2, &script).unwrap();
     };
-    let assert_no_start = |evidence: &str| {
-        let report = operator.report("process-exited");
+    let assert_no_start = |finding: &str, evidence: &str| {
+        let report = operator.report(finding);
         assert!(report.contains(evidence) && commands(&report).all(|it| !it.contains("start")));
     };
     let snapshot = lab.node(2).host_path("/var/lib/snapshot.db");
@@ -29,7 +29,7 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
     in_data(
         "etcdctl snapshot restore /var/lib/snapshot.db --data-dir new; mv new/member .; rmdir new",
     );
-    assert_no_start("belongs to member 8e9e05c52164694d");
+    assert_no_start("process-exited", "belongs to member 8e9e05c52164694d");
 
     // The peers cannot reach these addresses, so they keep running.
     let client = "http://127.0.0.1:12379";
@@ -41,11 +41,19 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
          cp -a member /var/lib/forced"
     ));
     // The database shows the force after a long run, and the log after an interrupted one.
-    for (snap, wal) in [("forced", "original"), ("original", "forced")] {
+    for (snap, wal, finding, evidence) in [
+        ("forced", "original", "files-damaged", "the WAL ends at"),
+        (
+            "original",
+            "forced",
+            "process-exited",
+            "records the removal of n1",
+        ),
+    ] {
         in_data(&format!(
             "rm -r member/*; cp -a /var/lib/{snap}/snap /var/lib/{wal}/wal member"
         ));
-        assert_no_start("records the removal of n1");
+        assert_no_start(finding, evidence);
     }
 
     in_data("rm -r member; mv /var/lib/original member");
@@ -89,5 +97,8 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
     for _ in 0..10 {
         put(0, "later");
     }
-    assert_no_start("has a committed entry that the leader's log lacks");
+    assert_no_start(
+        "process-exited",
+        "has a committed entry that the leader's log lacks",
+    );
 }

@@ -61,7 +61,9 @@ impl Killed {
         let ran = salvage(Some(RELEASE), inputs, &file, &[]);
         ran.assert_exit(0, &[]);
         let acknowledged = &self.client.acknowledged;
-        let claim = format!("as of revision {}.", acknowledged.revision());
+        // The rest of the claim depends on whether each key has a second copy.
+        ran.assert_stdout("A complete tree was found.");
+        let claim = format!("revision {}.", acknowledged.revision());
         let words: Vec<_> = ran.stdout.split_whitespace().collect();
         assert!(words.join(" ").contains(&claim), "{}", ran.stdout);
         assert!(served(&start_restored(RELEASE, &file)) == acknowledged.state_at(i64::MAX));
