@@ -4,6 +4,7 @@
 
 use planner::{Activity, Hazard, Need, Plan, Proposal, Remedy, StartSafety, Urgency};
 
+use super::family::membership::left_out;
 use super::family::{files, identity, storage};
 use super::rank;
 use crate::blockers::would_fail;
@@ -14,8 +15,11 @@ use crate::view::{ClusterView, MemberView};
 
 pub(super) fn plan(view: &ClusterView<'_>, findings: &mut [Finding]) -> Plan {
     // A restore assumes that the running members have the only data, so a choice between members comes first.
+    // So does the rebuild of a faulty log, if the leader may be on the wrong side of a split.
+    let is_split = findings.iter().any(|it| it.id == identity::SPLIT.id);
     let is_last_resort = |it: &Finding| {
-        it.id == identity::CLUSTER_REPLACED.id && !view.has_replaced_larger_cluster()
+        (it.id == left_out::LOG_DIFFERS.id && is_split)
+            || (it.id == identity::CLUSTER_REPLACED.id && !view.has_replaced_larger_cluster())
     };
     if findings.iter().any(is_last_resort) {
         let mut others = Vec::from_iter(findings.iter().filter(|it| !is_last_resort(it)).cloned());

@@ -2,7 +2,7 @@
 
 //! Rules for the member list: its size, its entries, and how they match the nodes and endpoints.
 
-mod left_out;
+pub(crate) mod left_out;
 
 use std::collections::BTreeMap;
 

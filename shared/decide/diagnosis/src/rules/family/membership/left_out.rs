@@ -22,7 +22,7 @@ pub(super) const LEFT_OUT: Rule = Rule {
     remedy: "Do not start it with its old data.",
     reference: "docs/guides/recover.md",
 };
-pub(super) const LOG_DIFFERS: Rule = Rule {
+pub(crate) const LOG_DIFFERS: Rule = Rule {
     id: "log-differs",
     title: "a new member would get other data than the leader serves",
     severity: Severity::Warning,
