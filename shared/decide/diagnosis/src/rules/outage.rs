@@ -7,7 +7,7 @@ use model::ProcessState;
 
 use super::family::{
     access, addresses, bottlenecks, certificates, expiry, identity, kubelet, kubernetes,
-    membership, process, quorum_loss, stateful_set,
+    membership, process, quorum_loss, start_rules, stateful_set,
 };
 use super::{ClusterView, MemberView, rank};
 use crate::report::{Finding, Severity, Subject};
@@ -61,6 +61,13 @@ pub(super) fn merge_outage_findings(view: &ClusterView<'_>, findings: &mut Vec<F
         (it.id == expiry::EXPIRED.id || it.id == expiry::CA_NOT_LOADED.id) && is_outage_cause(it)
     };
     hide_symptoms(findings, is_expiry, |it| it.id == access::CLIENT_CERT.id);
+    // Such data was not wiped, and a restore would bring back an older state.
+    let is_displaced = |it: &Finding| {
+        start_rules::DISPLACED_DATA.contains(&it.id.as_str()) && it.severity >= Severity::Degraded
+    };
+    hide_symptoms(findings, is_displaced, |it| {
+        it.id == identity::CLUSTER_REPLACED.id
+    });
     if cause(view, findings).is_none() {
         return;
     }

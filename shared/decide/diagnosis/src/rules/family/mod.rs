@@ -35,7 +35,7 @@ pub mod servers;
 pub mod slowness;
 pub mod space;
 pub mod start;
-mod start_rules;
+pub(super) mod start_rules;
 pub mod stateful_set;
 pub mod storage;
 pub mod versions;

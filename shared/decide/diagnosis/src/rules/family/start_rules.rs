@@ -179,6 +179,10 @@ const PROGRAM_MISSING: Rule = Rule {
     ..FAILED
 };
 
+/// The findings about a member whose data still exists, but not where etcd looks for it.
+pub(crate) const DISPLACED_DATA: [&str; 4] =
+    [NOT_MOUNTED.id, HIDDEN.id, ELSEWHERE.id, NOT_ON_VOLUME.id];
+
 pub(super) const NOT_MOUNTED: Rule = Rule {
     id: "data-not-mounted",
     title: "the data disk is not mounted",
