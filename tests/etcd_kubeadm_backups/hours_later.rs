@@ -100,7 +100,7 @@ fn a_namespace_returns_without_a_backup() {
             phrases,
         )
     };
-    preflight(&["Take backups", "reaches back", "Without a backup"]);
+    preflight(&["No backup was found", "reaches back", "Without a backup"]);
 
     site.kubectl("delete namespace shop");
     forget(site);

@@ -74,7 +74,8 @@ fn a_stopped_member_is_started_only_with_its_own_unchanged_data() {
     in_data("systemctl stop etcd; sed -i '$d' /etc/etcd/etcd.env");
     let refusal = operator.paste(replace);
     refusal.assert_exit(3, &[]);
-    operator.succeed(commands(&refusal.stderr).next().unwrap());
+    let keeps_cluster = commands(&refusal.stderr).find(|it| it.contains("--even-if-more-data"));
+    operator.succeed(keeps_cluster.unwrap());
     assert_whole(&lab, &operator, &keys);
 
     // The majority goes back to a copy, and then passes the stopped member's index and term.

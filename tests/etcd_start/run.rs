@@ -244,5 +244,13 @@ fn deliberate_restore(site: &Site) {
         .succeed();
     site.shell("halt_member; use_new_directory; start_member");
     assert_contains(&site.etcdctl(&["get", KEY]), "saved");
+    // Only the user knows that the lost writes were meant to go.
+    for operator in &site.operators {
+        let report = operator.report().unwrap();
+        if let Some(found) = finding(&report, "cluster-started-anew") {
+            let forget = commands(&found["remedy"]["choices"][1]).next().unwrap();
+            operator.run(forget).good();
+        }
+    }
     assert_no_alarm(site);
 }
