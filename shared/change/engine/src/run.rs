@@ -91,7 +91,9 @@ async fn with_journal<O: Operation, T>(
         // The outer run already reports the waits of a nested one.
         never = progress.report_waits(printer), if !is_nested => never,
     };
-    Box::pin(operation.context().unlock_nodes()).await;
+    if result.is_err() {
+        Box::pin(operation.context().unlock_nodes()).await;
+    }
     result
 }
 
@@ -165,5 +167,7 @@ async fn undo_and_finish<O: Operation>(operation: &mut O) -> Result<(), Failure>
 async fn finish<O: Operation>(operation: &mut O, outcome: Outcome) -> Result<(), Failure> {
     let context = operation.context_mut();
     context.unlock().await?;
+    // A finished run cannot be resumed, so nothing would remove the files that a kill left after this.
+    Box::pin(context.unlock_nodes()).await;
     Ok(context.write_event(Event::Finished { outcome })?)
 }
