@@ -2,7 +2,7 @@
 
 //! What the files prove about deleted objects, against a record of what etcd served just before each deletion.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +14,8 @@ use kube_objects::{Object, Pattern, Selection};
 use lab::PATIENCE;
 use lab::loopback::EtcdProcesses;
 use lab::setup::EtcdRelease;
-use recreation::remains::{Evidence, resolve};
+use recreation::remains::{Evidence, Resolved, resolve};
+use recreation::{Content, Filter, Instance, Moments, Window};
 
 const SEED: u64 = 116;
 const ROUNDS: usize = 10;
@@ -27,6 +28,8 @@ struct Record {
     /// Each revision that etcd has served, with its value.
     stored: Vec<(i64, Vec<u8>)>,
     exists: bool,
+    /// For each deletion, how many of `stored` came before it.
+    deletions: Vec<usize>,
 }
 
 /// A client of its own keys, which writes as an API server does and often comes too late.
@@ -69,6 +72,9 @@ impl Lane {
             .kvs
             .pop();
         let record = self.records.entry(key.to_owned()).or_default();
+        if record.exists && served.is_none() {
+            record.deletions.push(record.stored.len());
+        }
         record.exists = served.is_some();
         record
             .stored
@@ -196,6 +202,35 @@ fn describe(trace: &Trace, record: &Record, remains: &Remains) -> String {
     )
 }
 
+/// Each deletion of a name is in a moment of its own, whose window selects that deletion alone.
+fn check_moments(found: &[Resolved<'_>]) {
+    for lives in found.chunk_by(|a, b| a.trace.key == b.trace.key) {
+        let all = Vec::from_iter(lives.iter().map(|it| {
+            let content = it
+                .value
+                .and_then(Object::parse)
+                .map_or(Content::NameOnly, Content::Object);
+            Instance::new(it.trace.key.clone(), content).deleted(it.deletion)
+        }));
+        let key = &all[0].key;
+        let filter = Filter {
+            selection: &Selection(vec![key.clone().into()]),
+            labels: None,
+            living: &BTreeSet::new(),
+        };
+        let within = |window| Moments::of(&all, &filter, window, &|_| false);
+        let moments = within(Window::default());
+        assert_eq!(moments.obvious().is_none(), all.len() > 1, "{key}");
+        for (number, moment) in moments.all.iter().enumerate() {
+            assert_eq!(
+                within(moment.window).obvious().unwrap().members[key],
+                number,
+                "{key}"
+            );
+        }
+    }
+}
+
 /// Returns how many of the deleted objects have which evidence, and where the log begins.
 fn check(cluster: &EtcdProcesses, member: usize, lanes: &[Lane]) -> (BTreeMap<String, usize>, u64) {
     let selection = Selection(vec![Pattern {
@@ -212,33 +247,53 @@ fn check(cluster: &EtcdProcesses, member: usize, lanes: &[Lane]) -> (BTreeMap<St
     )
     .unwrap();
     let found = resolve(&remains, &selection, &|_, it| Object::parse(it));
-    let found = BTreeMap::from_iter(found.iter().map(|it| (&it.trace.etcd_key, it)));
-    let mut counts = BTreeMap::new();
-    for (key, record) in lanes
-        .iter()
-        .flat_map(|it| &it.records)
-        .filter(|it| !it.1.exists)
-    {
-        let (evidence, value) = (
-            found.get(key).map(|it| it.evidence),
-            found.get(key).and_then(|it| it.value),
-        );
-        match evidence {
-            Some(Evidence::Last) => assert!(
-                value == Some(&record.stored.last().unwrap().1),
-                "{key} had another last value on member {member}: {}",
-                describe(found[key].trace, record, &remains)
-            ),
-            Some(Evidence::Older) => assert!(
-                record.stored.iter().any(|it| value == Some(&it.1)),
-                "{key} never had this value"
-            ),
-            Some(Evidence::NameOnly) | None => {}
-        }
-        *counts
-            .entry(evidence.map_or("Missed".to_owned(), |it| format!("{it:?}")))
-            .or_default() += 1;
+    let mut by_key = BTreeMap::<_, Vec<_>>::new();
+    for deletion in &found {
+        by_key
+            .entry(&deletion.trace.etcd_key)
+            .or_default()
+            .push(deletion);
     }
+    let mut counts = BTreeMap::new();
+    let mut count = |name: String| *counts.entry(name).or_default() += 1;
+    for (key, record) in lanes.iter().flat_map(|it| &it.records) {
+        let found = by_key.remove(key).unwrap_or_default();
+        // The log has the latest deletions. One that it cannot tell from a failed request may be missing or extra.
+        let mut open = &record.deletions[..];
+        for (number, deletion) in found.iter().rev().enumerate() {
+            let is_its = |it: &(i64, Vec<u8>)| deletion.value == Some(&it.1);
+            let trace = || describe(deletion.trace, record, &remains);
+            match deletion.evidence {
+                Evidence::Last => {
+                    let own = open.iter().rposition(|it| is_its(&record.stored[it - 1]));
+                    let is_in_turn =
+                        own.is_some_and(|it| it + number + 1 == record.deletions.len());
+                    assert!(
+                        is_in_turn,
+                        "{key} had another value at its deletion {number} from the end, on member {member}: {}",
+                        trace()
+                    );
+                    open = &open[..own.unwrap()];
+                    if number > 0 {
+                        count("Earlier".to_owned());
+                    }
+                }
+                Evidence::Older => assert!(
+                    record.stored.iter().any(is_its),
+                    "{key} never had this value"
+                ),
+                Evidence::NameOnly => {}
+            }
+        }
+        if !record.exists {
+            count(
+                found
+                    .last()
+                    .map_or("Missed".to_owned(), |it| format!("{:?}", it.evidence)),
+            );
+        }
+    }
+    check_moments(&found);
     (counts, remains.log.unwrap().first_index)
 }
 
@@ -286,7 +341,12 @@ async fn no_value_is_wrongly_called_the_last() {
         }
         println!("round {round}: {last:?}");
     }
-    let (counts, first_index): (BTreeMap<String, usize>, u64) = last;
+    let (mut counts, first_index): (BTreeMap<String, usize>, u64) = last;
+    let earlier = counts.remove("Earlier");
+    assert!(
+        earlier > Some(100),
+        "{earlier:?} earlier deletions of a name were proved"
+    );
     assert_eq!(counts.values().sum::<usize>(), ROUNDS * LANES * NEW_OBJECTS);
     assert!(first_index > 1, "the log was never purged");
     assert!(counts["Last"] > 3000, "{counts:?}");

@@ -24,6 +24,11 @@ fn accidents_are_found_and_undone() {
 
 /// Runs our command as if at a terminal of 80 columns, and returns its commands as a shell would read them.
 fn at_terminal(site: &Site, command: &str, code: i32) -> Vec<String> {
+    on_screen(site, command, code).1
+}
+
+/// Also returns the text.
+pub fn on_screen(site: &Site, command: &str, code: i32) -> (String, Vec<String>) {
     let text = site.user.expect(
         &format!("env CLICOLOR_FORCE=1 NO_COLOR=1 COLUMNS=80 {command}"),
         code,
@@ -34,11 +39,12 @@ fn at_terminal(site: &Site, command: &str, code: i32) -> Vec<String> {
     for line in text.lines().filter(|it| !is_path(it)) {
         assert!(line.chars().count() <= 80, "too long: {line}");
     }
-    let text = text
+    let joined = text
         .replace("\\\n", "")
         .replace("\",\n", "\",")
         .replace("},\n", "},");
-    printed_commands(&text).map(str::to_owned).collect()
+    let commands = printed_commands(&joined).map(str::to_owned).collect();
+    (text, commands)
 }
 
 /// Runs the commands, and those that ours print in turn.
@@ -180,7 +186,7 @@ fn one_accident_is_found_among_deliberate_deletions(site: &Site) {
     config_maps(site, "payments", 8);
     config_maps(site, "after", 50);
     // The lab has no leader election, so its times are only right to ten seconds.
-    for (app, pause) in [("before", 31), ("payments", 31), ("after", 0)] {
+    for (app, pause) in [("before", 33), ("payments", 33), ("after", 0)] {
         site.kubectl(&format!(
             "delete --raw /api/v1/namespaces/shop/configmaps?labelSelector=app={app}"
         ));
@@ -207,7 +213,7 @@ fn one_accident_is_found_among_deliberate_deletions(site: &Site) {
         site,
         "-l 'app in (before,after)' --kubeconfig shop.conf --dry-run",
         4,
-        &["create 100 deleted objects", "back to: 2"],
+        &["create 100 deleted objects", "back to 2"],
     );
 
     // Neither a dry run nor a plan that nobody confirms saves anything, unless the user names a file.
@@ -248,7 +254,7 @@ fn one_accident_is_found_among_deliberate_deletions(site: &Site) {
         &["too late", "an earlier search has saved"],
     );
     assert_lacks(
-        &undelete(site, "cm/never -n shop", 3, &["No file"]),
+        &undelete(site, "cm/never -n shop", 3, &["No backup or saved file"]),
         "deleted-",
     );
 }

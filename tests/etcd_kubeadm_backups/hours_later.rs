@@ -13,7 +13,7 @@ use crate::undelete::{compact, follow, undelete};
 const SNAPSHOTS: &str = ".local/state/kubectl-etcd/snapshots";
 
 /// Leaves nothing of a deleted object in the history, in a cache or in a page.
-fn forget(site: &Site) {
+pub fn forget(site: &Site) {
     compact(site);
     site.lab.etcdctl_at(0).call([
         "compact",

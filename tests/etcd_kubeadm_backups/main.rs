@@ -7,6 +7,7 @@
 mod accidents;
 mod applications;
 mod hours_later;
+mod moments;
 mod restore;
 mod shop;
 mod site;

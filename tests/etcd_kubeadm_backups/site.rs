@@ -13,6 +13,11 @@ pub const KEY: &str = "b2xkLW9sZC1vbGQtb2xkLW9sZC1vbGQtb2xkLW9sZC0=";
 pub const OTHER_KEY: &str = "bmV3LW5ldy1uZXctbmV3LW5ldy1uZXctbmV3LW5ldy0=";
 pub const KEY_FILE: &str = "/etc/kubernetes/pki/encryption.yaml";
 pub const IMAGE: &str = "localhost/pause:lab";
+const CIPHERS: [(&str, &str); 3] = [
+    ("secrets", "aescbc"),
+    ("*.apps", "aesgcm"),
+    ("serviceaccounts", "secretbox"),
+];
 
 pub struct Site {
     pub lab: Lab,
@@ -63,12 +68,12 @@ impl Site {
 
     /// Writes the file that the API servers read at their next start.
     pub fn write_keys(&self, secret: &str) {
-        let rule = |resource, provider: &str| json!({"resources": [resource], "providers": [{provider: {"keys": [{"name": "key1", "secret": secret}]}}, {"identity": {}}]});
-        let rules = [
-            rule("secrets", "aescbc"),
-            rule("*.apps", "aesgcm"),
-            rule("serviceaccounts", "secretbox"),
-        ];
+        self.write_rules(&CIPHERS, secret);
+    }
+
+    fn write_rules(&self, rules: &[(&str, &str)], secret: &str) {
+        let rule = |&(resource, provider): &(&str, &str)| json!({"resources": [resource], "providers": [{provider: {"keys": [{"name": "key1", "secret": secret}]}}, {"identity": {}}]});
+        let rules = Vec::from_iter(rules.iter().map(rule));
         let config = json!({"apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration", "resources": rules});
         for node in self.lab.nodes() {
             fs::write(node.host_path(KEY_FILE), format!("{config:#}")).unwrap();
@@ -77,7 +82,12 @@ impl Site {
 
     /// Restarts the API servers with these keys.
     pub fn encrypt(&self, secret: &str) {
-        self.write_keys(secret);
+        self.encrypt_with(&CIPHERS, secret);
+    }
+
+    /// Each rule has a resource and its cipher.
+    pub fn encrypt_with(&self, rules: &[(&str, &str)], secret: &str) {
+        self.write_rules(rules, secret);
         for node in self.lab.nodes() {
             let path = node.host_path("/etc/kubernetes/manifests/kube-apiserver.yaml");
             let flag = format!("- kube-apiserver\n    - --encryption-provider-config={KEY_FILE}\n");

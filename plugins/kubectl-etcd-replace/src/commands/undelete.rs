@@ -5,12 +5,15 @@
 use std::path::PathBuf;
 
 use base::error::ShownError;
+use base::human::human_time;
 use clap::{ArgGroup, Args, ValueHint};
 use cli::output::Printer;
 use engine::command;
 use engine::interrupt::cancel_on_interrupt;
 use jiff::Timestamp;
-use operations::undelete::{LabelSelector, Namespaces, OlderValues, Request, Saving, Undeletion};
+use operations::undelete::{
+    LabelSelector, Manifests, Namespaces, OlderValues, Request, Saving, Undeletion, Window,
+};
 
 use crate::args::{ModeArgs, RunArgs};
 
@@ -21,6 +24,9 @@ Examples:
 
   # Return it hours later, from the members' files
   kubectl etcd-replace undelete namespace/shop --ssh ubuntu@cp1
+
+  # Undo `kubectl delete -f app.yaml`
+  kubectl etcd-replace undelete -f app.yaml
 
   # See what was deleted lately, with a command for each deletion
   kubectl etcd-replace undelete --all -A --dry-run
@@ -33,7 +39,7 @@ Examples:
 
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
-#[command(group = ArgGroup::new("many").args(["all", "selector", "since"]).multiple(true))]
+#[command(group = ArgGroup::new("many").args(["all", "selector", "since", "until"]).multiple(true))]
 #[command(mut_arg("namespace", |arg| arg.help("The namespace of the objects [default: that of the context]")))]
 #[command(mut_arg("snapshot_dir", |arg| arg.help("Keep the objects of a confirmed run in this directory")))]
 #[command(mut_arg("snapshot_on_node", |arg| arg.hide(true)))]
@@ -41,8 +47,15 @@ Examples:
 #[command(mut_arg("wait", |arg| arg.hide(true)))]
 pub struct UndeleteArgs {
     /// The objects, as in kubectl. A namespace or a CRD includes its objects
-    #[arg(value_name = "TYPE/NAME", required_unless_present = "many")]
+    #[arg(value_name = "TYPE/NAME", required_unless_present_any = ["many", "filename"])]
     objects: Vec<String>,
+    /// Select the objects that these files or directories name, or - for stdin. Their contents come from etcd
+    #[arg(long, short = 'f', value_name = "PATH", value_delimiter = ',', value_hint = ValueHint::AnyPath)]
+    #[arg(conflicts_with_all = ["objects", "all", "selector", "all_namespaces"])]
+    filename: Vec<PathBuf>,
+    /// Also read the subdirectories of -f
+    #[arg(long, short = 'R', requires = "filename")]
+    recursive: bool,
     /// Select every object of the namespace, or of the given types
     #[arg(long)]
     all: bool,
@@ -52,6 +65,9 @@ pub struct UndeleteArgs {
     /// Select what was deleted within a duration such as 2m, or since a time such as 2027-01-04T20:05:00Z
     #[arg(long, value_name = "WHEN", value_parser = duration_or_time)]
     since: Option<Timestamp>,
+    /// Select what was deleted up to a duration ago, or up to a time
+    #[arg(long, value_name = "WHEN", value_parser = duration_or_time)]
+    until: Option<Timestamp>,
     /// Instead of one namespace, select all of them and the objects outside them
     #[arg(long, short = 'A', requires = "many", conflicts_with = "namespace")]
     all_namespaces: bool,
@@ -122,15 +138,32 @@ pub async fn run(args: &UndeleteArgs, printer: Printer) -> Result<u8, ShownError
                     .with_hint("Name a file on this machine, or one on a node as MEMBER:/PATH.")
             })?;
     }
-    let has_names = args.objects.len() > 1 || args.objects.iter().any(|it| it.contains('/'));
+    let window = Window {
+        since: args.since,
+        until: args.until,
+    };
+    if let (Some(since), Some(until)) = (args.since, args.until)
+        && until < since
+    {
+        return Err(ShownError::usage(format!(
+            "`--until` ({}) is before `--since` ({})",
+            human_time(until),
+            human_time(since)
+        ))
+        .with_hint("Swap the two."));
+    }
+    let has_names = args.objects.len() > 1
+        || args.objects.iter().any(|it| it.contains('/'))
+        || !args.filename.is_empty();
     let request = Request {
         words: args.objects.clone(),
-        all: args.all || args.selector.is_some() || args.since.is_some() && !has_names,
+        manifests: Manifests::read(&args.filename, args.recursive)?,
+        all: args.all || args.selector.is_some() || !window.is_open() && !has_names,
         namespaces,
         from,
         encryption_config: args.encryption_config.clone(),
         selector: args.selector.clone(),
-        since: args.since,
+        window,
         older: if args.include_older {
             OlderValues::Included
         } else {

@@ -303,6 +303,12 @@ refusals! {
     ObjectsNotFound "objects-not-found":
         "the source of an undeletion does not have the objects",
         "etcd keeps its history for five to ten minutes and its log for hours, and a backup has only what existed then.";
+    SeveralDeletions "several-deletions":
+        "the selection of an undeletion matches deletions that only you can choose between",
+        "The latest deletion is often that of a reinstalled or regenerated object, and not what was lost.";
+    NameTaken "name-taken":
+        "other objects have the names of those to undelete",
+        "An undeletion changes no object that it did not create.";
     CannotDecrypt "cannot-decrypt":
         "objects to undelete are encrypted with a key that is not available",
         "Their workloads would start without them, and an operator could generate new ones.";

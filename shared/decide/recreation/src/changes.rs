@@ -13,6 +13,9 @@ use crate::fields::{
 pub fn caution(key: &ObjectKey, object: &Object) -> Option<&'static str> {
     match key.resource.as_str() {
         "jobs.batch" => Some("A Job that returns runs again from its beginning"),
+        "deployments.apps" | "statefulsets.apps" | "daemonsets.apps" => {
+            Some("Rollout history does not return")
+        }
         "services" if object.at(&[SPEC, Field("type", 4)]).text() == "LoadBalancer" => Some(
             "A LoadBalancer usually gets a new external address, so check the DNS records and firewalls that have the old one",
         ),

@@ -8,7 +8,7 @@ use kube_objects::object::Field;
 use kube_objects::{Object, ObjectKey, ResourceName};
 use serde_json::{Value, json};
 
-use crate::fields::{ANNOTATIONS, LABELS, METADATA, STATUS};
+use crate::fields::{ANNOTATIONS, LABELS, METADATA, SPEC, STATUS};
 
 /// The beginnings of the annotations in which Kubernetes and kubectl keep their own records.
 const RECORDS: [&str; 6] = [
@@ -31,6 +31,14 @@ pub fn differs(key: &ObjectKey, old: &Object, new: &Object, has_status: bool) ->
     let mut both = [old.clone(), new.clone()];
     for object in &mut both {
         crate::prepare(key, object);
+        // The server allocates these anew for each Service.
+        if key.resource.as_str() == "services" {
+            crate::release_address(object, "spec.clusterIP");
+            if object.at(&[SPEC, Field("type", 4)]).text() == "LoadBalancer" {
+                crate::release_address(object, "spec.healthCheckNodePort");
+                object.remove(&[SPEC, Field("ports", 1), Field("nodePort", 5)]);
+            }
+        }
     }
     let has_other_settings = [LABELS, ANNOTATIONS]
         .iter()
@@ -42,6 +50,44 @@ pub fn differs(key: &ObjectKey, old: &Object, new: &Object, has_status: bool) ->
         }
     }
     has_other_settings || both[0].at(&[]) != both[1].at(&[])
+}
+
+/// The `present` object with the contents of the `old` one, for `kubectl replace`.
+///
+/// An operator would create a deleted Secret or ConfigMap again at once, and a definition would take its resources along.
+pub fn replacement(key: &ObjectKey, old: &Object, mut present: Value) -> Option<Value> {
+    let mut old = old.clone();
+    crate::prepare(key, &mut old);
+    let root = old.at(&[]);
+    match key.resource.as_str() {
+        _ if present["immutable"] == true => return None,
+        "secrets" if present["type"] == root.get(Field("type", 3)).text() => {
+            present["data"] = root.encoded_entries(Field("data", 2));
+        }
+        "configmaps" => {
+            present["data"] = Value::from_iter(root.entries(Field("data", 2)));
+            present["binaryData"] = root.encoded_entries(Field("binaryData", 3));
+        }
+        ResourceName::DEFINITIONS => match &old {
+            Object::Json(value) => present[SPEC.0] = value[SPEC.0].clone(),
+            Object::Protobuf(_) => return None,
+        },
+        _ => return None,
+    }
+    let immutable = Field("immutable", if present["kind"] == "Secret" { 5 } else { 4 });
+    if root.get(immutable).is_true() {
+        present[immutable.0] = true.into();
+    }
+    // The UID stays, so that the server refuses the file for any later object of that name.
+    let metadata = present[METADATA.0].as_object_mut()?;
+    metadata.retain(|name, _| !["resourceVersion", "managedFields"].contains(&name.as_str()));
+    for map in [LABELS, ANNOTATIONS] {
+        metadata.insert(
+            map.0.to_owned(),
+            Value::from_iter(root.get(METADATA).entries(map)),
+        );
+    }
+    Some(present)
 }
 
 /// Others create a namespace and its default ServiceAccount first, so only a patch can return their settings. It has

@@ -8,95 +8,95 @@ use jiff::{SignedDuration, Timestamp};
 use kube_objects::{ObjectKey, ResourceName};
 
 use crate::choice::{defined_kind, kind_of};
-use crate::fields::{LABELS, METADATA, entry};
-use crate::{Deletions, Objects, all_owners};
+use crate::moments::plus_seconds;
+use crate::{Instance, Moment, Window, all_owners, is_left_out};
 
-/// A longer pause separates two groups.
-const PAUSE: SignedDuration = SignedDuration::from_secs(10);
+/// A longer pause separates two groups. One deletion can straddle the ten seconds between two renewals of a Lease.
+const PAUSE_SECONDS: i64 = 12;
+/// `kubectl delete -f` and `helm uninstall` take about this long at most.
+const NEARBY: SignedDuration = SignedDuration::from_secs(60);
 
 pub struct Group {
     pub namespace: Option<String>,
     /// When its first object was deleted.
     pub time: Option<Timestamp>,
     pub keys: Vec<ObjectKey>,
-    pub shortcut: Option<Shortcut>,
+    /// Selects the group within its namespace.
+    pub window: Window,
 }
 
-/// Selects exactly the objects of a group within its namespace.
-pub struct Shortcut {
-    pub since: Timestamp,
-    /// As `KEY=VALUE`. It is needed if more was deleted later.
-    pub label: Option<String>,
-}
-
-/// The oldest group comes first.
-pub fn groups(objects: &Objects, deletions: &Deletions) -> Vec<Group> {
+/// `instances` are of one moment, which `outer` selects. The oldest group comes first.
+pub fn groups(instances: &[&Instance], outer: Window) -> Vec<Group> {
     let mut by_namespace = BTreeMap::<_, Vec<_>>::new();
-    for key in objects.keys() {
+    for &instance in instances.iter().filter(|it| it.deletion.is_some()) {
+        let key = &instance.key;
         let is_namespace = key.resource.as_str() == ResourceName::NAMESPACES;
-        let namespace = key
-            .namespace
-            .clone()
-            .or(is_namespace.then(|| key.name.clone()));
-        if let Some(deletion) = deletions.get(key) {
-            by_namespace
-                .entry(namespace)
-                .or_default()
-                .push((deletion.time, key));
-        }
+        let namespace = key.namespace.as_ref().or(is_namespace.then_some(&key.name));
+        by_namespace.entry(namespace).or_default().push(instance);
     }
     // The resources of a definition return with it, and so do their dependents.
-    let defined = BTreeSet::from_iter(objects.iter().filter_map(|(key, it)| defined_kind(key, it)));
-    let follows = |key: &ObjectKey| {
-        all_owners(&objects[key])
-            .iter()
-            .any(|it| defined.contains(&kind_of(it)))
+    let defined = instances.iter();
+    let defined = BTreeSet::from_iter(defined.filter_map(|it| defined_kind(&it.key, it.object()?)));
+    let follows = |instance: &&Instance| {
+        let owners = instance.object().map(all_owners).unwrap_or_default();
+        owners.iter().any(|it| defined.contains(&kind_of(it)))
     };
     let mut groups = Vec::new();
     for (namespace, mut all) in by_namespace {
-        all.sort();
-        let mut later = &all[..];
-        let is_together = |a: &(Option<Timestamp>, _), b: &(Option<Timestamp>, _)| match (a.0, b.0)
-        {
-            (Some(a), Some(b)) => b.duration_since(a) <= PAUSE,
+        all.sort_by_key(|it| it.time());
+        let chunks = Vec::from_iter(all.chunk_by(|a, b| match (a.time(), b.time()) {
+            (Some(a), Some(b)) => b <= plus_seconds(a, PAUSE_SECONDS),
             (a, b) => a == b,
-        };
-        for members in all.chunk_by(is_together) {
-            later = &later[members.len()..];
-            if members.iter().all(|it| follows(it.1)) {
-                continue;
+        }));
+        for (number, members) in chunks.iter().enumerate() {
+            let (time, mut window) = (members[0].time(), outer);
+            if number > 0 || outer.since.is_none() {
+                window.since = time;
             }
-            let (time, first) = members[0];
-            let has = |key: &ObjectKey, label: (&str, &str)| {
-                entry(&objects[key], LABELS, label.0) == Some(label.1)
-            };
-            let label = objects[first]
-                .at(&[METADATA])
-                .entries(LABELS)
-                .into_iter()
-                .find(|label| {
-                    members.iter().all(|it| has(it.1, *label))
-                        && !later.iter().any(|it| has(it.1, *label))
-                });
-            let since =
-                time.and_then(|it| it.checked_sub(PAUSE / 2 - crate::choice::TIME_ERROR).ok());
-            let since =
-                since.filter(|_| namespace.is_some() && (later.is_empty() || label.is_some()));
-            let mut keys = Vec::from_iter(members.iter().map(|it| it.1.clone()));
+            if number + 1 < chunks.len() {
+                let last = members.last().and_then(|it| it.time());
+                window.until = last.map(|it| plus_seconds(it, 1));
+            }
+            let mut keys = Vec::from_iter(members.iter().map(|it| it.key.clone()));
             keys.sort();
-            groups.push(Group {
-                namespace: namespace.clone(),
-                time,
-                keys,
-                shortcut: since.map(|since| Shortcut {
-                    since,
-                    label: label
-                        .filter(|_| !later.is_empty())
-                        .map(|(name, value)| format!("{name}={value}")),
-                }),
-            });
+            if !members.iter().all(follows) {
+                groups.push(Group {
+                    namespace: namespace.cloned(),
+                    time,
+                    keys,
+                    window,
+                });
+            }
         }
     }
     groups.sort_by_key(|it| it.time);
     groups
+}
+
+/// The objects outside any namespace that were deleted at about the same time as the members of the moment.
+pub fn deleted_nearby(
+    found: &BTreeMap<ObjectKey, Instance>,
+    moment: &Moment,
+) -> BTreeSet<ObjectKey> {
+    let members = &moment.members;
+    let times = members.keys().filter_map(|it| found.get(it)?.time());
+    let times = BTreeSet::from_iter(times.map(Timestamp::as_duration));
+    let containers = BTreeSet::from_iter(members.keys().flat_map(ObjectKey::containers));
+    let mut nearby = BTreeSet::new();
+    for (key, instance) in found.iter().filter(|it| it.0.namespace.is_none()) {
+        let is_near = match instance.time().map(Timestamp::as_duration) {
+            Some(time) => times.range(time - NEARBY..=time + NEARBY).next().is_some(),
+            None => times.is_empty() && instance.deletion.is_some(),
+        };
+        // The advice for a claim covers its volume.
+        if is_near
+            && moment.span.contains(&instance.position())
+            && key.resource.as_str() != ResourceName::VOLUMES
+            && !(members.contains_key(key) || containers.contains(key))
+            && !is_left_out(instance)
+        {
+            nearby.insert(key.clone());
+        }
+    }
+    nearby
 }

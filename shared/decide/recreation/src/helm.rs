@@ -3,8 +3,9 @@
 //! Helm keeps each version of a release in a Secret, and upgrades only a release that is `deployed`.
 
 use kube_objects::Object;
+use kube_objects::object::Field;
 
-use crate::fields::{ANNOTATIONS, LABELS, entry};
+use crate::fields::{ANNOTATIONS, LABELS, METADATA, entry};
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Release {
@@ -12,12 +13,27 @@ pub struct Release {
     pub name: String,
 }
 
-/// The release that has installed this object.
+/// The release that has installed this object, or that it records.
 pub fn release_of(object: &Object) -> Option<Release> {
+    let (namespace, name) = match status_of(object) {
+        Some(_) => (
+            object.at(&[METADATA, Field("namespace", 3)]).text(),
+            entry(object, LABELS, "name")?,
+        ),
+        None => (
+            entry(object, ANNOTATIONS, "meta.helm.sh/release-namespace")?,
+            entry(object, ANNOTATIONS, "meta.helm.sh/release-name")?,
+        ),
+    };
     Some(Release {
-        namespace: entry(object, ANNOTATIONS, "meta.helm.sh/release-namespace")?.to_owned(),
-        name: entry(object, ANNOTATIONS, "meta.helm.sh/release-name")?.to_owned(),
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
     })
+}
+
+/// `None` unless it records a version of a release.
+pub fn status_of(object: &Object) -> Option<&str> {
+    entry(object, LABELS, "status").filter(|_| entry(object, LABELS, "owner") == Some("helm"))
 }
 
 /// Why Helm will not upgrade a release.
@@ -27,6 +43,8 @@ pub enum Obstacle {
     Unrecorded,
     /// `helm uninstall --keep-history` has marked this version.
     Uninstalled(u32),
+    /// It was installed again, and the records of two installations must not meet.
+    Reinstalled,
 }
 
 /// `secrets` are those of the release's namespace.
@@ -36,8 +54,8 @@ pub fn obstacle<'o>(
 ) -> Option<Obstacle> {
     let versions = secrets.filter_map(|secret| {
         let label = |name| entry(secret, LABELS, name);
-        let is_its = label("owner") == Some("helm") && label("name") == Some(&release.name);
-        is_its.then_some((label("version")?.parse().ok()?, label("status")?))
+        let status = status_of(secret).filter(|_| label("name") == Some(&release.name))?;
+        Some((label("version")?.parse().ok()?, status))
     });
     match versions.max() {
         None => Some(Obstacle::Unrecorded),

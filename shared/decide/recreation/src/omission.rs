@@ -5,10 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kube_objects::object::Field;
-use kube_objects::{Object, ObjectKey, ResourceName, Selection};
+use kube_objects::{Object, ObjectKey, ResourceName};
 
 use crate::fields::{ANNOTATIONS, LABELS, METADATA, SPEC, STATUS};
-use crate::{Objects, owners};
+use crate::{Instance, Objects, owners};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Omission {
@@ -19,20 +19,36 @@ pub enum Omission {
     Repeating,
 }
 
-/// An object that the user has named is never left out.
-pub fn omissions(objects: &Objects, selection: &Selection) -> BTreeMap<ObjectKey, Omission> {
-    let named = BTreeSet::from_iter(selection.named());
+/// An object that the user has `named` is never left out.
+pub fn omissions(objects: &Objects, named: &BTreeSet<ObjectKey>) -> BTreeMap<ObjectKey, Omission> {
     let mut omitted = BTreeMap::new();
     for (key, object) in objects.iter().filter(|(key, _)| !named.contains(key)) {
-        if is_finished(key, object) {
-            omitted.insert(key.clone(), Omission::Finished);
-        } else if would_repeat(key) {
-            omitted.insert(key.clone(), Omission::Repeating);
-        } else if is_managed(key, object, objects) {
-            omitted.insert(key.clone(), Omission::Managed);
-        }
+        omitted.extend(omission(key, object, |it| objects.get(it)).map(|it| (key.clone(), it)));
     }
     omitted
+}
+
+/// Whether it would be left out unless it is named.
+pub fn is_left_out(instance: &Instance) -> bool {
+    match instance.object() {
+        Some(object) => omission(&instance.key, object, |_| None).is_some(),
+        None => is_always_managed(&instance.key.resource),
+    }
+}
+
+/// `find` looks up another deleted object.
+pub(crate) fn omission<'o>(
+    key: &ObjectKey,
+    object: &Object,
+    find: impl Fn(&ObjectKey) -> Option<&'o Object>,
+) -> Option<Omission> {
+    if is_finished(key, object) {
+        Some(Omission::Finished)
+    } else if would_repeat(key) {
+        Some(Omission::Repeating)
+    } else {
+        is_managed(key, object, find).then_some(Omission::Managed)
+    }
 }
 
 fn is_finished(key: &ObjectKey, object: &Object) -> bool {
@@ -90,7 +106,11 @@ const OF_NODES: &[&str] = &[
     "certificatesigningrequests.certificates.k8s.io",
 ];
 
-fn is_managed(key: &ObjectKey, object: &Object, all: &Objects) -> bool {
+fn is_managed<'o>(
+    key: &ObjectKey,
+    object: &Object,
+    find: impl Fn(&ObjectKey) -> Option<&'o Object>,
+) -> bool {
     let (owners, metadata) = (owners(key, object), object.at(&[METADATA]));
     let marks = [metadata.entries(LABELS), metadata.entries(ANNOTATIONS)].concat();
     match key.resource.as_str() {
@@ -101,7 +121,7 @@ fn is_managed(key: &ObjectKey, object: &Object, all: &Objects) -> bool {
         "apiservices.apiregistration.k8s.io" => marks
             .iter()
             .any(|it| it.0 == "kube-aggregator.kubernetes.io/automanaged"),
-        "endpoints" => match all.get(&ObjectKey {
+        "endpoints" => match find(&ObjectKey {
             resource: ResourceName::new("services", ""),
             ..key.clone()
         }) {

@@ -10,8 +10,8 @@ use kube_objects::remains::{Copy, End, Life, Remains, Trace, Value, Version};
 use kube_objects::{Object, ObjectKey, Pattern, Selection};
 use serde::{Deserialize, Serialize};
 
-use crate::Deletion;
-use crate::fields::{LABELS, MANAGED_FIELDS, METADATA, entry};
+use crate::fields::{MANAGED_FIELDS, METADATA};
+use crate::{Deletion, helm};
 
 const CREATED: Field = Field("creationTimestamp", 8);
 const MARKED: Field = Field("deletionTimestamp", 9);
@@ -44,6 +44,8 @@ struct Versions<'r, 'd> {
     trace: &'r Trace,
     life: &'r Life<Value>,
     copies: &'r [Copy],
+    /// This revision and the older ones belong to earlier objects of the name.
+    floor: i64,
     decode: Decode<'d>,
 }
 
@@ -100,23 +102,27 @@ impl<'r> Versions<'r, '_> {
             .iter()
             .filter_map(|it| Some((it.revision.unwrap_or(last), it.value.as_ref()?)));
         let copied = self.copies.iter().map(|it| (it.revision, &it.value));
-        let all = copied.chain(logged).filter(|it| it.0 <= last);
+        let all = copied
+            .chain(logged)
+            .filter(|it| it.0 > self.floor && it.0 <= last);
         Some(&all.max_by_key(|it| it.0)?.1.0)
     }
 }
 
 /// Helm marks a release before it deletes anything, and cannot upgrade one that has the mark.
 pub fn is_leaving(object: &Object) -> bool {
-    let label = |name| entry(object, LABELS, name);
     has_deletion_time(object)
-        || label("owner") == Some("helm")
-            && matches!(label("status"), Some("uninstalling" | "uninstalled"))
+        || matches!(
+            helm::status_of(object),
+            Some("uninstalling" | "uninstalled")
+        )
 }
 
 fn has_deletion_time(object: &Object) -> bool {
     !object.at(&[METADATA]).all(MARKED).is_empty()
 }
 
+/// Returns each deletion of each name.
 pub fn resolve<'r>(
     remains: &'r Remains,
     selection: &Selection,
@@ -127,52 +133,46 @@ pub fn resolve<'r>(
             .copies
             .get(&trace.etcd_key)
             .map_or(&[][..], Vec::as_slice);
-        trace.lives.iter().map(move |life| Versions {
-            trace,
-            life,
-            copies,
-            decode,
-        })
+        let (mut deleted, mut floor) = (Vec::new(), 0);
+        for life in &trace.lives {
+            let versions = Versions {
+                trace,
+                life,
+                copies,
+                floor,
+                decode,
+            };
+            deleted.extend(versions.beginning().map(|began| (began, versions)));
+            let revisions = life.versions.iter().filter_map(|it| it.revision);
+            floor = revisions.fold(floor, i64::max);
+        }
+        deleted
     };
-    let last_deletion = |trace| {
-        lives_of(trace)
-            .rev()
-            .find_map(|it| Some((it.beginning()?, it)))
-    };
-    let mut containers = BTreeMap::<&ObjectKey, _>::new();
-    for trace in remains
-        .objects
-        .iter()
-        .filter(|it| Pattern::contents_of(&it.key).is_some())
-    {
-        containers.extend(last_deletion(trace).map(|(began, it)| (&trace.key, began..=it.end())));
+    let mut containers = BTreeMap::<&ObjectKey, Vec<_>>::new();
+    for trace in &remains.objects {
+        if Pattern::contents_of(&trace.key).is_some() {
+            let spans = lives_of(trace).into_iter();
+            containers.insert(
+                &trace.key,
+                spans.map(|(began, it)| began..=it.end()).collect(),
+            );
+        }
     }
 
     let mut resolved = Vec::new();
-    for trace in &remains.objects {
-        let Some((mut began, mut versions)) = last_deletion(trace) else {
-            continue;
-        };
-        let is_direct = |key: &ObjectKey| selection.0.iter().any(|it| it.matches(key));
-        let mut spans = Vec::from_iter(
-            trace
-                .key
-                .containers()
-                .filter_map(|it| Some((containers.get(&it)?, is_direct(&it)))),
-        );
-        spans.sort_by_key(|(span, is_direct)| (!is_direct, *span.start()));
-        if let Some((span, _)) = spans.first() {
-            let is_successor = began > *span.end();
-            // The finalizers of a namespace's contents change them, so they are taken from before its deletion.
-            let went_with =
-                |it: &Versions<'_, '_>| it.beginning().is_some_and(|it| span.contains(&it));
-            match lives_of(trace).find(went_with) {
-                _ if is_successor && is_direct(&trace.key) => {}
-                Some(life) => (began, versions) = (*span.start(), life),
-                None if is_successor && selection.matches(&trace.key) => continue,
-                None => {}
+    for (began, versions) in remains.objects.iter().flat_map(lives_of) {
+        let trace = versions.trace;
+        // The finalizers of a namespace's contents change them, so they are taken from before its deletion.
+        let mut beginnings = Vec::new();
+        for container in trace.key.containers() {
+            for span in containers.get(&container).into_iter().flatten() {
+                if span.contains(&began) {
+                    let is_direct = selection.0.iter().any(|it| it.matches(&container));
+                    beginnings.push((!is_direct, *span.start()));
+                }
             }
         }
+        let began = beginnings.into_iter().min().map_or(began, |it| it.1);
         let (evidence, value, lacks_copy) = match versions.value_at(began) {
             Some((position, value)) => {
                 let has_helm_mark = versions
@@ -189,6 +189,7 @@ pub fn resolve<'r>(
         let time = time.or(remains.log.and_then(|it| it.time).filter(|_| began == 0));
         let by = began.cast_signed();
         let deletion = Deletion {
+            born: versions.life.began.cast_signed().min(by),
             after: by - 1,
             by,
             time: time.and_then(|it| Timestamp::from_second(it).ok()),
@@ -245,6 +246,7 @@ mod tests {
             etcd_key,
             lives: Vec::from_iter(lives.iter().map(|it| Life {
                 versions: it.iter().map(version).collect(),
+                began: 0,
                 end: End::Deleted,
             })),
         }
@@ -298,11 +300,12 @@ mod tests {
                 trace("secrets/shop/copied", &[&[(8, 112, "?")]]),
                 trace("secrets/shop/stale", &[&[(9, 113, "?")]]),
                 trace("secrets/shop/disputed", &[&[(10, 114, "?")]]),
-                trace("secrets/shop/lost", &[&[(11, 115, "?")]]),
+                trace("secrets/shop/lost", &[&[(4, 60, "?")], &[(11, 115, "?")]]),
             ],
             copies: [
                 ("copied", copies(&[(2, "old"), (8, "last"), (8, "last")])),
                 ("stale", copies(&[(3, "old"), (302, "of a successor")])),
+                ("lost", copies(&[(4, "of a predecessor")])),
                 ("disputed", copies(&[(10, "a"), (10, "b")])),
             ]
             .map(|(name, it)| (format!("/registry/secrets/shop/{name}"), it))
@@ -336,10 +339,14 @@ mod tests {
                 "shop 100 Last marked*",
                 "finalized 100 Last whole",
                 "earlier 50 Last a",
+                "twice 40 Last first",
                 "twice 100 Last second",
+                "twice 310 Last third",
+                "successor 311 Last a",
                 "copied 100 Last last",
                 "stale 100 Older old",
                 "disputed 100 Older b",
+                "lost 60 Last of a predecessor",
                 "lost 100 NameOnly ",
             ]
         );

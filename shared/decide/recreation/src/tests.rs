@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
-use kube_objects::{Object, ObjectKey, Pattern, Selection};
+use kube_objects::{Object, ObjectKey};
 use serde_json::{Value, json};
 
 use super::*;
@@ -57,17 +56,12 @@ fn what_a_controller_creates_is_left_out_unless_it_is_named() {
         ("pods", "alone", "", ""),
         ("secrets", "key", "Database", "db"),
     ]);
-    let omitted = omissions(&all, &Selection::default());
+    let omitted = omissions(&all, &BTreeSet::new());
     let [key] = Vec::from_iter(omitted.keys())[..] else {
         panic!("{omitted:?}")
     };
     assert_eq!(key.name, "owned");
-    let named = Pattern {
-        resource: Some(key.resource.clone()),
-        namespace: None,
-        name: Some(key.name.clone()),
-    };
-    assert!(omissions(&all, &Selection(vec![named])).is_empty());
+    assert!(omissions(&all, &[key.clone()].into()).is_empty());
 }
 
 #[test]
@@ -138,99 +132,8 @@ fn a_stateful_set_with_fewer_replicas_deletes_no_claim() {
     }
 }
 
-/// Each object is deleted at a revision that is also its second.
-fn deletions(all: &Objects, revision_of: impl Fn(&str) -> i64) -> Deletions {
-    Deletions::from_iter(all.keys().map(|key| {
-        let by = revision_of(&key.name);
-        (
-            key.clone(),
-            Deletion {
-                after: by - 1,
-                by,
-                time: Timestamp::from_second(by).ok(),
-            },
-        )
-    }))
-}
-
 fn names(keys: impl IntoIterator<Item = ObjectKey>) -> Vec<String> {
     keys.into_iter().map(|it| it.name).collect()
-}
-
-#[test]
-fn what_went_with_an_owner_returns_with_it() {
-    let all = objects(&[
-        ("databases.example.com", "db", "", ""),
-        ("statefulsets.apps", "set", "Database", "db"),
-        ("persistentvolumeclaims", "claim", "StatefulSet", "set"),
-        ("secrets", "rotated", "Database", "db"),
-        ("clusterroles.rbac.authorization.k8s.io", "near", "", ""),
-        ("clusterroles.rbac.authorization.k8s.io", "far", "", ""),
-    ]);
-    let deletions = deletions(&all, |name| match name {
-        "far" => 10,
-        "rotated" => 20,
-        _ => 100,
-    });
-    let selection = Selection(vec![Pattern {
-        name: Some("db".to_owned()),
-        ..Pattern::default()
-    }]);
-    let chosen = |living: &[&str]| {
-        let living = &living.iter().map(|it| (*it).to_owned()).collect();
-        choose(
-            &all,
-            [].into_iter(),
-            &deletions,
-            &Filter {
-                selection: &selection,
-                labels: None,
-                since: None,
-                living,
-            },
-        )
-    };
-    assert_eq!(names(chosen(&[])), ["db", "claim", "set"]);
-    assert_eq!(names(chosen(&["db"])), ["db"]);
-    assert_eq!(
-        names(deleted_nearby(&all, &deletions, &chosen(&[]))),
-        ["near"]
-    );
-}
-
-#[test]
-fn the_shortcut_of_a_group_selects_only_that_group() {
-    let mut all = Objects::new();
-    for (second, app) in [(100, "a"), (130, "b"), (135, "b"), (160, "a"), (169, "c")] {
-        let key = ObjectKey {
-            namespace: Some("shop".to_owned()),
-            ..ObjectKey::cluster_wide("secrets", &second.to_string())
-        };
-        all.insert(
-            key,
-            Object::Json(json!({"metadata": {"labels": {"app": app}}})),
-        );
-    }
-    let deletions = deletions(&all, |name| name.parse().unwrap());
-    let [first, second, third] = &groups(&all, &deletions)[..] else {
-        panic!()
-    };
-    assert!(first.shortcut.is_none());
-    for group in [second, third] {
-        let shortcut = group.shortcut.as_ref().unwrap();
-        let labels = shortcut.label.as_ref().map(|it| it.parse().unwrap());
-        let filter = Filter {
-            selection: &Selection(vec![Pattern::default()]),
-            labels: labels.as_ref(),
-            since: Some(shortcut.since),
-            living: &BTreeSet::new(),
-        };
-        assert_eq!(
-            Vec::from_iter(choose(&all, [].into_iter(), &deletions, &filter)),
-            group.keys
-        );
-        assert_eq!(group.keys.len(), 2);
-    }
 }
 
 #[test]
@@ -288,7 +191,7 @@ fn what_would_act_again_is_left_out() {
         );
     }
     assert_eq!(
-        names(omissions(&all, &Selection::default()).into_keys()),
+        names(omissions(&all, &BTreeSet::new()).into_keys()),
         ["db-0-scratch", "done", "nightly"]
     );
 }
@@ -310,4 +213,42 @@ fn a_patch_adds_only_what_the_new_account_lacks() {
         None
     );
     assert!(differs(&key, &account("old"), &account("new"), false));
+}
+
+#[test]
+fn only_a_version_with_the_same_fields_is_renamed() {
+    let keeps = |resource, version: &str, strategy: Option<&str>| {
+        let definition = strategy.map(|it| json!({"spec": {"conversion": {"strategy": it}}}));
+        let object = Object::Json(json!({"apiVersion": version}));
+        keeps_its_meaning(
+            &ObjectKey::cluster_wide(resource, "a"),
+            &object,
+            definition.as_ref(),
+        )
+    };
+    assert!(keeps(
+        "resourceclaims.resource.k8s.io",
+        "resource.k8s.io/v1beta2",
+        None
+    ));
+    assert!(keeps(
+        "widgets.example.com",
+        "example.com/v1alpha1",
+        Some("None")
+    ));
+    assert!(!keeps(
+        "resourceclaims.resource.k8s.io",
+        "resource.k8s.io/v1beta1",
+        None
+    ));
+    assert!(!keeps(
+        "poddisruptionbudgets.policy",
+        "policy/v1beta1",
+        None
+    ));
+    assert!(!keeps(
+        "widgets.example.com",
+        "example.com/v1beta1",
+        Some("Webhook")
+    ));
 }

@@ -92,6 +92,18 @@ impl<'a> Part<'a> {
             }
         }
     }
+
+    /// A map of bytes, as JSON has it.
+    pub fn encoded_entries(self, field: Field) -> Value {
+        match self {
+            Self::Protobuf(bytes) => Value::from_iter(
+                Message(bytes)
+                    .all(field.1)
+                    .map(|entry| (entry.at(&[1]).text(), STANDARD.encode(entry.at(&[2]).0))),
+            ),
+            Self::Json(value) => value[field.0].clone(),
+        }
+    }
 }
 
 impl Object {
@@ -115,6 +127,17 @@ impl Object {
         match self {
             Self::Protobuf(envelope) => Message(envelope).at(&[1, 1]).text(),
             Self::Json(value) => value["apiVersion"].as_str().unwrap_or_default(),
+        }
+    }
+
+    /// Converts no field.
+    pub fn set_api_version(&mut self, version: &str) {
+        match self {
+            Self::Protobuf(envelope) => {
+                let text = |_: Part<'_>| Edit::Text(version.to_owned());
+                *envelope = edit_message(Message(envelope), &[Field("", 1); 2], &text);
+            }
+            Self::Json(value) => value["apiVersion"] = version.into(),
         }
     }
 

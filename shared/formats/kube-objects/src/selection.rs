@@ -51,6 +51,16 @@ impl Pattern {
     }
 }
 
+impl From<ObjectKey> for Pattern {
+    fn from(key: ObjectKey) -> Self {
+        Self {
+            resource: Some(key.resource),
+            namespace: key.namespace,
+            name: Some(key.name),
+        }
+    }
+}
+
 impl ObjectKey {
     /// The namespace and the definition without which the object cannot exist. A built-in kind has no such definition.
     pub fn containers(&self) -> impl Iterator<Item = Self> {

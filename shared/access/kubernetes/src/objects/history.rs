@@ -5,6 +5,7 @@
 //! A watch replays every change, but only as far back as the server's cache reaches. Older revisions are sampled.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use base::error::ShownError;
@@ -43,6 +44,8 @@ pub enum Precision {
 /// An object as it last was before its deletion began.
 pub struct Deleted {
     pub object: Value,
+    /// It existed by this revision. It is 0 if the history does not show when.
+    pub born: i64,
     /// The last revision at which it is known to have been so.
     pub after: i64,
     /// Its deletion had begun by this revision.
@@ -53,8 +56,8 @@ pub struct Deleted {
 
 #[derive(Default)]
 pub struct Findings {
-    /// For each name, the object that was deleted last, even if another has taken its name since.
-    pub objects: BTreeMap<ObjectKey, Deleted>,
+    /// By name and UID, because a name can have been deleted several times.
+    pub objects: BTreeMap<(ObjectKey, String), Deleted>,
     pub is_watch_forbidden: bool,
 }
 
@@ -187,9 +190,13 @@ impl<'a> History<'a> {
         from: i64,
     ) -> Result<Findings, Unread> {
         let watched = self.watch(collection, from).await?;
+        let mut births = BTreeMap::new();
+        for event in watched.events.iter().filter(|it| it["type"] == "ADDED") {
+            births.extend(revision_of(&event["object"]).map(|it| (uid_of(&event["object"]), it)));
+        }
         let search = async {
             let mut found = self
-                .sampled(collection, from.max(self.oldest), watched.from)
+                .sampled(collection, from.max(self.oldest)..watched.from, &mut births)
                 .await?;
             self.replay(collection, &watched, &mut found).await?;
             Ok::<_, Unread>(found)
@@ -202,12 +209,11 @@ impl<'a> History<'a> {
             }
             _ => search.await?,
         };
-        let mut found = Vec::from_iter(found.into_values());
-        found.sort_by_key(|it| it.after);
         let mut objects = BTreeMap::new();
-        for mut deleted in found {
+        for (uid, mut deleted) in found {
             deleted.object = kind.stamp(deleted.object);
-            objects.insert(collection.key_of(&deleted.object), deleted);
+            deleted.born = births.get(&uid).copied().unwrap_or(0);
+            objects.insert((collection.key_of(&deleted.object), uid), deleted);
         }
         Ok(Findings {
             objects,
@@ -233,12 +239,16 @@ impl<'a> History<'a> {
             .collect())
     }
 
-    /// Finds the objects that are in one sample between the two revisions, and not in the next.
+    /// Finds the objects that are in one sample between the two revisions, and not in the next. `births` gains the
+    /// lowest revision at which each object was seen.
     async fn sampled(
         &self,
         collection: &Collection,
-        first: i64,
-        last: i64,
+        Range {
+            start: first,
+            end: last,
+        }: Range<i64>,
+        births: &mut BTreeMap<String, i64>,
     ) -> Result<BTreeMap<String, Deleted>, Unread> {
         let mut found = BTreeMap::new();
         if last <= first {
@@ -276,6 +286,9 @@ impl<'a> History<'a> {
                 break gaps;
             }
         };
+        for (uid, revision) in samples.into_values().flatten() {
+            births.entry(uid).or_insert(revision.unwrap_or(0));
+        }
         // One list serves several gaps, unless their objects have changed since.
         let mut whole = BTreeMap::<String, Value>::new();
         for (after, by, lost) in gaps {
@@ -292,6 +305,7 @@ impl<'a> History<'a> {
                     uid,
                     Deleted {
                         object,
+                        born: 0,
                         after,
                         by,
                         may_be_outdated,
@@ -312,6 +326,7 @@ impl<'a> History<'a> {
         let (mut latest, mut unchanged) = (BTreeMap::new(), BTreeMap::new());
         let exactly = |object: Value, by: i64| Deleted {
             object,
+            born: 0,
             after: by - 1,
             by,
             may_be_outdated: false,

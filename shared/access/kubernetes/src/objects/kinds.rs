@@ -20,6 +20,8 @@ const GROUP_TIMEOUT: Duration = Duration::from_secs(15);
 pub struct Kind {
     pub resource: ResourceName,
     pub api_version: String,
+    /// Every version in which the server accepts it.
+    pub served: Vec<String>,
     pub kind: String,
     pub is_namespaced: bool,
     pub has_status: bool,
@@ -101,10 +103,11 @@ impl Kinds {
             let with_status = Vec::from_iter(with_status.map(str::to_owned));
             for found in list.resources {
                 let resource = ResourceName::new(&found.name, group_of(version));
-                if ["create", "list"]
+                if let Some(kind) = kinds.all.iter_mut().find(|it| it.resource == resource) {
+                    kind.served.push(version.clone());
+                } else if ["create", "list"]
                     .iter()
                     .all(|verb| found.verbs.iter().any(|it| it == verb))
-                    && kinds.of(&resource).is_none()
                 {
                     let has_status = with_status.contains(&found.name);
                     let mut names =
@@ -113,6 +116,7 @@ impl Kinds {
                     kinds.all.push(Kind {
                         resource,
                         api_version: version.clone(),
+                        served: vec![version.clone()],
                         kind: found.kind,
                         is_namespaced: found.namespaced,
                         has_status,
@@ -127,6 +131,11 @@ impl Kinds {
 
     pub fn of(&self, resource: &ResourceName) -> Option<&Kind> {
         self.all.iter().find(|it| it.resource == *resource)
+    }
+
+    /// Only a custom resource can be unknown, and JSON names its fields.
+    pub fn has_status(&self, resource: &ResourceName) -> bool {
+        self.of(resource).is_none_or(|it| it.has_status)
     }
 
     pub fn of_reference(&self, api_version: &str, kind: &str) -> Option<&Kind> {

@@ -45,9 +45,7 @@ impl Step<Undeletion> for Create {
 
     fn describe(&self, operation: &Undeletion) -> StepText {
         let count = pluralize(operation.plan.create.len() as u64, "object");
-        let text = format!(
-            "Create {count}, Secrets and claims first, with their old owners and field managers. Nothing is overwritten, but controllers act on what returns."
-        );
+        let text = format!("Create {count}, and overwrite none.");
         StepText::new(text, [])
     }
 
@@ -114,7 +112,7 @@ impl Undeletion {
                 Creation::Preempted { patch: Some(patch) } => {
                     self.plan.existing.insert(key.clone());
                     self.patches
-                        .insert(key.clone(), self.store().save_patch(&patch)?);
+                        .insert(key.clone(), self.store().save_input("patch-", &patch)?);
                 }
                 Creation::Preempted { patch: None } => {
                     self.plan.existing.insert(key.clone());
@@ -142,6 +140,24 @@ impl Undeletion {
         let old = &self.plan.create[key];
         let mut object = old.clone();
         let mut changes = Vec::from_iter(recreation::prepare(key, &mut object).map(str::to_owned));
+        let stored = object.api_version().to_owned();
+        if let Some(kind) = self
+            .kinds
+            .of(&key.resource)
+            .filter(|it| !it.served.contains(&stored))
+        {
+            let name = ObjectKey::cluster_wide(ResourceName::DEFINITIONS, key.resource.as_str());
+            let definition = self.api.object(&name, "apiextensions.k8s.io/v1").await?;
+            let definition = Some(definition.body()).filter(|_| definition.is_success());
+            let served = &kind.api_version;
+            if !recreation::keeps_its_meaning(key, &object, definition) {
+                return Ok(Creation::Rejected(format!(
+                    "it is stored as {stored}, whose fields may mean something else in {served}. Have the API server serve {stored} for the time of this command"
+                )));
+            }
+            object.set_api_version(served);
+            changes.push(format!("was stored as {stored}, and returns as {served}"));
+        }
         if recreation::deletes_claims(key, &object) {
             let claims = Collection {
                 resource: ResourceName::new(ResourceName::CLAIMS, ""),
@@ -276,6 +292,7 @@ impl Step<Undeletion> for Verify {
         }
         // A volume can have gone since the plan.
         operation.plan.read_volumes(&operation.api).await?;
+        operation.way_back = operation.plan_way_back().await?;
         operation.forget_returned();
         Ok(())
     }

@@ -18,7 +18,7 @@ use tokio::sync::OnceCell;
 
 use super::presence::Presence;
 use super::saved::Saved;
-use super::source::{Origin, Source};
+use super::source::{Origin, Source, instance_of};
 
 const MAX_CONFIG_BYTES: u64 = 1 << 20;
 
@@ -154,9 +154,9 @@ impl<'a> Files<'a> {
         let keys = self
             .keys_for(objects.iter().map(|it| &it.value[..]))
             .await?;
-        for stored in objects {
-            source.add(stored, keys);
-        }
+        source
+            .instances
+            .extend(objects.into_iter().map(|it| instance_of(it, keys)));
         Ok((
             source,
             if has_log {

@@ -10,7 +10,7 @@ use kube_objects::{Extract, Object, ObjectKey, Pattern, ResourceName, Selection}
 use kubernetes::objects::{
     Clock, Collection, Deleted, History, Kind, Kinds, ObjectApi, Precision, Unread, View,
 };
-use recreation::{Deletion, Deletions, Filter, Objects};
+use recreation::{Content, Deletion, Filter, Instance, Moments, Objects, Window};
 
 use super::presence::{Presence, is_terminating};
 use super::report::some_of;
@@ -20,13 +20,17 @@ use super::source::Source;
 const SEARCHES: usize = 64;
 /// With owners in more namespaces, one search covers them all.
 const MAX_NAMESPACES: usize = 3;
+/// With more names of one kind in one namespace, one search covers them all.
+const MAX_NAMES: usize = 3;
 
 /// For each collection, its kind and the revision after which to search it.
 type Searches<'k> = BTreeMap<Collection, (&'k Kind, i64)>;
 
+type ByUid = BTreeMap<(ObjectKey, String), Deleted>;
+
 #[derive(Default)]
 struct Results {
-    deleted: BTreeMap<ObjectKey, Deleted>,
+    deleted: ByUid,
     /// With the reason.
     unread: Vec<(Collection, String)>,
     unwatched: Vec<Collection>,
@@ -63,7 +67,38 @@ fn is_selected(selection: &Selection, collection: &Collection) -> bool {
         resource: collection.resource.clone(),
         namespace: collection.namespace.clone(),
         name: collection.name.clone().unwrap_or_default(),
-    })
+    }) || collection.name.is_none()
+        && selection.named().any(|it| {
+            (&it.resource, &it.namespace) == (&collection.resource, &collection.namespace)
+        })
+}
+
+fn first_searches<'k>(kinds: &'k Kinds, patterns: &[Pattern], from: i64) -> Searches<'k> {
+    let mut wanted = BTreeMap::<_, (_, BTreeSet<_>)>::new();
+    for (kind, mut collection) in patterns.iter().flat_map(|it| collections(kinds, it)) {
+        let name = collection.name.take();
+        wanted
+            .entry(collection)
+            .or_insert((kind, BTreeSet::new()))
+            .1
+            .insert(name);
+    }
+    let mut searches = Searches::new();
+    for (collection, (kind, mut names)) in wanted {
+        if names.len() > MAX_NAMES || names.contains(&None) {
+            names = BTreeSet::from([None]);
+        }
+        for name in names {
+            searches.insert(
+                Collection {
+                    name,
+                    ..collection.clone()
+                },
+                (kind, from),
+            );
+        }
+    }
+    searches
 }
 
 pub(super) async fn find(
@@ -101,13 +136,12 @@ pub(super) async fn find(
     if patterns.iter().any(|it| it.resource.is_none()) {
         patterns.push(pattern(ResourceName::DEFINITIONS, None));
     }
-    let first = patterns.iter().flat_map(|it| collections(kinds, it));
-    let first = Searches::from_iter(first.map(|(kind, it)| (it, (kind, history.earliest))));
+    let first = first_searches(kinds, &patterns, history.earliest);
     let mut results = search(&history, &first).await;
     let mut source = Source::default();
     take_contents(&history, kinds, selection, &mut results, &mut source.notes).await;
 
-    source.is_cut = results.deleted.iter().any(|(key, it)| {
+    source.is_cut = results.deleted.iter().any(|((key, _), it)| {
         Pattern::contents_of(key).is_some() && selection.matches(key) && it.after < history.oldest
     });
 
@@ -115,63 +149,61 @@ pub(super) async fn find(
     let revisions = results.deleted.values().map(|it| it.by).collect();
     let (mut related, clock) =
         tokio::join!(search(&history, &second), Clock::read(&history, revisions));
-    related.deleted.retain(|key, it| {
+    related.deleted.retain(|(key, _), it| {
         (key.namespace.is_none() || it.object["metadata"]["ownerReferences"].is_array())
             && !selection.matches(key)
     });
+    related.deleted.append(&mut results.deleted);
     let mut bytes = 0;
-    for (key, found) in related.deleted.into_iter().chain(results.deleted) {
+    for ((key, _), found) in related.deleted {
         bytes += found.object.to_string().len();
         if bytes > Extract::MAX_BYTES {
             return Err(ShownError::failed(Extract::too_large()));
         }
-        source
-            .outdated
-            .extend(found.may_be_outdated.then(|| key.clone()));
-        source.deletions.insert(
-            key.clone(),
-            Deletion {
-                after: found.after,
-                by: found.by,
-                time: clock.at(found.by),
-            },
-        );
-        source.objects.insert(key, Object::Json(found.object));
+        let mut instance = Instance::new(key, Content::Object(Object::Json(found.object)));
+        instance.is_outdated = found.may_be_outdated;
+        source.instances.push(instance.deleted(Deletion {
+            born: found.born,
+            after: found.after,
+            by: found.by,
+            time: clock.at(found.by),
+        }));
     }
+    source.instances.sort_by_key(Instance::position);
     source.reach = clock.at_or_after(history.oldest);
 
     // A deletion that began before the history and has not ended leaves the object itself to copy.
-    for key in selection
+    let keys = source.keys();
+    let lacking = selection
         .named()
-        .filter(|it| Pattern::contents_of(it).is_none())
-    {
-        if let (false, Some(kind)) = (source.objects.contains_key(&key), kinds.of(&key.resource)) {
-            let answer = api.object(&key, &kind.api_version).await?;
-            if is_terminating(answer.body()) {
-                source
-                    .objects
-                    .insert(key, Object::Json(answer.body().clone()));
-            }
+        .filter(|it| Pattern::contents_of(it).is_none() && !keys.contains(it));
+    let reads = lacking.filter_map(|key| Some((kinds.of(&key.resource)?, key)));
+    let reads = reads.map(async |(kind, key)| {
+        api.object(&key, &kind.api_version)
+            .await
+            .map(|it| (key, it))
+    });
+    for (key, answer) in futures_util::future::try_join_all(reads).await? {
+        if is_terminating(answer.body()) {
+            let content = Content::Object(Object::Json(answer.body().clone()));
+            source.instances.push(Instance::new(key, content));
         }
     }
 
-    let doomed = doomed_dependents(api, kinds, selection, &source.objects).await;
+    let doomed = doomed_dependents(api, kinds, selection, &source.instances).await;
     for (key, object) in doomed.unwrap_or_else(|Unread(reason)| {
         source.limits.push(format!(
             "what still exists of their dependents was not read, because {reason}"
         ));
         Objects::new()
     }) {
-        let (after, time) = (history.newest, clock.at(history.newest));
-        source.deletions.insert(
-            key.clone(),
-            Deletion {
-                after,
-                by: after + 1,
-                time,
-            },
-        );
-        source.objects.insert(key, object);
+        let instance = Instance::new(key, Content::Object(object));
+        source.instances.push(instance.deleted(Deletion {
+            born: 0,
+            after: history.newest,
+            by: history.newest + 1,
+            time: clock.at(history.newest),
+        }));
     }
 
     let sampled = results
@@ -216,8 +248,13 @@ async fn doomed_dependents(
     api: &ObjectApi,
     kinds: &Kinds,
     selection: &Selection,
-    deleted: &Objects,
+    instances: &[Instance],
 ) -> Result<Objects, Unread> {
+    let deleted = BTreeMap::from_iter(
+        instances
+            .iter()
+            .filter_map(|it| Some((&it.key, it.object()?))),
+    );
     let may_own = |key: &&ObjectKey| {
         let is_data =
             ["secrets", "configmaps", ResourceName::CLAIMS].contains(&key.resource.as_str());
@@ -229,7 +266,7 @@ async fn doomed_dependents(
     let mut owners = Presence::read_all(
         api,
         kinds,
-        deleted.keys().filter(may_own).cloned().collect(),
+        deleted.keys().copied().filter(may_own).cloned().collect(),
     )
     .await?;
     owners.retain(|key, it| match it {
@@ -270,25 +307,26 @@ async fn doomed_dependents(
             .flatten(),
     );
     objects.extend(owners.keys().map(|it| (it.clone(), deleted[it].clone())));
-    let named = owners.into_keys().map(|it| Pattern {
-        resource: Some(it.resource),
-        namespace: it.namespace,
-        name: Some(it.name),
-    });
     let filter = Filter {
-        selection: &Selection(named.collect()),
+        selection: &Selection(owners.into_keys().map(Pattern::from).collect()),
         labels: None,
-        since: None,
         living: &BTreeSet::new(),
     };
-    let doomed = recreation::choose(&objects, [].into_iter(), &Deletions::new(), &filter);
-    objects.retain(|key, object| {
-        doomed.contains(key)
-            && deleted
-                .get(key)
-                .is_none_or(|it| recreation::uid_of(it) != recreation::uid_of(object))
-    });
-    Ok(objects)
+    let present = objects
+        .into_iter()
+        .map(|(key, it)| Instance::new(key, Content::Object(it)));
+    let present = Vec::from_iter(present);
+    let moments = Moments::of(&present, &filter, Window::default(), &|_| true);
+    let known = BTreeSet::from_iter(instances.iter().map(Instance::uid));
+    let doomed = moments
+        .all
+        .iter()
+        .flat_map(|it| it.members.values())
+        .map(|it| &present[*it]);
+    let doomed = doomed.filter(|it| !known.contains(&it.uid()));
+    Ok(doomed
+        .filter_map(|it| Some((it.key.clone(), it.object()?.clone())))
+        .collect())
 }
 
 /// A collection that cannot be read does not stop the others.
@@ -325,7 +363,7 @@ async fn take_contents(
 ) {
     let is_direct = |key: &ObjectKey| selection.0.iter().any(|it| it.matches(key));
     let mut lists = Vec::new();
-    for (key, container) in &results.deleted {
+    for ((key, _), container) in &results.deleted {
         if let Some(contents) = Pattern::contents_of(key)
             && container.after >= history.oldest
         {
@@ -345,6 +383,8 @@ async fn take_contents(
             }
         }
     }
+    // Of a namespace and a definition, the one that went first has taken the object.
+    lists.sort_by_key(|it| std::cmp::Reverse(it.2));
     let reads = lists
         .iter()
         .map(|(kind, it, after, _)| history.at(kind, it, *after));
@@ -353,36 +393,32 @@ async fn take_contents(
     for ((_, collection, after, by), read) in lists.into_iter().zip(reads) {
         match read {
             Ok(objects) => contents.extend(objects.into_iter().map(|object| {
-                (
-                    collection.key_of(&object),
-                    Deleted {
-                        object,
-                        after,
-                        by,
-                        may_be_outdated: false,
-                    },
-                )
+                let uid = object["metadata"]["uid"].as_str().unwrap_or_default();
+                let id = (collection.key_of(&object), uid.to_owned());
+                let found = Deleted {
+                    born: results.deleted.get(&id).map_or(0, |it| it.born.min(after)),
+                    object,
+                    after,
+                    by,
+                    may_be_outdated: false,
+                };
+                (id, found)
             })),
             Err(Unread(reason)) => results.unread.push((collection, reason)),
         }
     }
-    contents.retain(|key, _| selection.matches(key));
+    contents.retain(|(key, _), _| selection.matches(key));
+    let included = BTreeSet::from_iter(contents.keys().map(|it| it.0.clone()));
     let mut separate = Objects::new();
-    for (key, found) in std::mem::take(&mut results.deleted) {
-        if is_direct(&key) || !selection.matches(&key) {
-            let is_successor = |of: &Deleted| {
-                found.after > of.by
-                    && found.object["metadata"]["uid"] != of.object["metadata"]["uid"]
-            };
-            if contents.get(&key).is_none_or(is_successor) {
-                contents.insert(key, found);
-            }
-        } else if !contents.contains_key(&key) {
-            separate.insert(key, Object::Json(found.object));
+    for (id, found) in std::mem::take(&mut results.deleted) {
+        if is_direct(&id.0) || !selection.matches(&id.0) {
+            contents.entry(id).or_insert(found);
+        } else if !included.contains(&id.0) {
+            separate.insert(id.0, Object::Json(found.object));
         }
     }
     results.deleted = contents;
-    let omitted = recreation::omissions(&separate, &Selection::default());
+    let omitted = recreation::omissions(&separate, &BTreeSet::new());
     separate.retain(|key, _| !omitted.contains_key(key));
     if !separate.is_empty() {
         notes.push(format!("These were deleted separately, and are not included: {}. To include them, use `--all -n NAMESPACE` now.", some_of(separate.keys())));
@@ -396,9 +432,14 @@ fn related_searches<'k>(
     kinds: &'k Kinds,
     selection: &Selection,
     done: &Searches<'_>,
-    deleted: &BTreeMap<ObjectKey, Deleted>,
+    deleted: &ByUid,
 ) -> Searches<'k> {
-    let mut owners = Vec::from_iter(deleted.iter().filter(|it| selection.matches(it.0)));
+    let mut owners = Vec::from_iter(
+        deleted
+            .iter()
+            .map(|(id, it)| (&id.0, it))
+            .filter(|it| selection.matches(it.0)),
+    );
     let Some(from) = owners.iter().map(|it| it.1.after).min() else {
         return Searches::new();
     };

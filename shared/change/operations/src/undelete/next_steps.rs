@@ -4,24 +4,22 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::Path;
 
 use base::error::ShownError;
-use base::shell::{for_user_shell, join, quote};
+use base::shell::{for_user_shell, quote};
 use base::terminal::printable;
 use kube_objects::{ObjectKey, ResourceName};
-use model::{kubectl_with, translate_flags};
+use model::kubectl_with;
+use planner::{Refusal, RefusalId};
 use recreation::helm::Obstacle;
-use recreation::{Group, VolumeState};
+use recreation::{Content, Instance, VolumeState};
 
-use super::report::some_of;
+use super::report::{counts, some_of};
 use super::saved::Saved;
-use super::source::Source;
 use super::volumes::{Endangered, Holders, OldVolume, Policy};
-use super::{Namespaces, Request, Undeletion};
+use super::{Request, Undeletion};
 
-/// A group with more objects is selected by its time, where that is possible.
-const MAX_NAMES: usize = 6;
+const RETAIN: &str = r#"{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#;
 
 #[derive(Clone)]
 pub(super) struct Advice {
@@ -36,6 +34,12 @@ impl Advice {
             commands: commands.into_iter().collect(),
         }
     }
+
+    pub fn refusal(id: RefusalId, sentence: &str, advice: Vec<Self>) -> Refusal {
+        let remedy = Vec::from_iter(advice.iter().map(|it| it.text.as_str())).join(" ");
+        let commands = advice.into_iter().flat_map(|it| it.commands);
+        Refusal::new(id, printable(sentence), remedy).with_commands(commands)
+    }
 }
 
 impl fmt::Display for Advice {
@@ -48,68 +52,8 @@ impl fmt::Display for Advice {
 }
 
 impl Undeletion {
-    pub(super) fn command(&self, request: &Request) -> String {
-        let mut request = request.clone();
-        // The name of a pipe means nothing to a later command.
-        if let Some(path) = &mut request.encryption_config
-            && (!path.is_file() || path.starts_with("/dev/fd") || path == Path::new("/dev/stdin"))
-        {
-            *path = "FILE".into();
-        }
-        self.context.options.command(&request.arguments())
-    }
-
-    /// The request that repeats this one. A saved file can also have older deletions.
-    pub(super) fn again(&self) -> Request {
-        let is_shared = self.saved().is_some() && self.named_source.is_none() && self.request.all;
-        Request {
-            since: self.request.since.or(self.since.filter(|_| is_shared)),
-            ..self.request.clone()
-        }
-    }
-
-    /// Spells a resource as briefly as kubectl and `undelete` understand it.
-    pub(super) fn short_name<'r>(&self, resource: &'r ResourceName) -> &'r str {
-        match self.kinds.named(resource.plural()) {
-            Some(kind) if kind.resource == *resource => resource.plural(),
-            _ => resource.as_str(),
-        }
-    }
-
-    /// The keys are in one namespace or in none.
-    fn request_for<'k>(&self, keys: impl IntoIterator<Item = &'k ObjectKey>) -> Request {
-        let mut request = Request {
-            from: self.request.from.clone(),
-            encryption_config: self.request.encryption_config.clone(),
-            ..Request::default()
-        };
-        for key in keys {
-            request
-                .words
-                .push(format!("{}/{}", self.short_name(&key.resource), key.name));
-            if let Some(namespace) = &key.namespace {
-                request.namespaces = Namespaces::One(namespace.clone());
-            }
-        }
-        request
-    }
-
-    /// Runs `verb` on objects that are in one namespace or in none.
-    fn kubectl<'k>(
-        &self,
-        verb: &str,
-        keys: impl IntoIterator<Item = &'k ObjectKey>,
-        flags: &str,
-    ) -> String {
-        let words = format!("{verb} {} {flags}", self.request_for(keys).subject());
-        for_user_shell(&kubectl_with(
-            &self.context.options.access_flags,
-            words.trim_end(),
-        ))
-    }
-
-    fn retain(&self, volume: &str) -> String {
-        let patch = quote(r#"{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#);
+    pub(super) fn retain(&self, volume: &str) -> String {
+        let patch = quote(RETAIN);
         // An administrator who runs it for a restricted user must not impersonate that user.
         let mut flags = self.context.options.access_flags.clone();
         if self
@@ -210,18 +154,19 @@ impl Undeletion {
             };
             advice.push(self.stop_pods(&holders));
             waits.push(wait(&Vec::from_iter(holders.claims)));
-            let source = Source {
-                objects: holders.to_return,
-                ..Source::default()
-            };
-            if !source.objects.is_empty() {
+            let keys = Vec::from_iter(holders.to_return.keys().cloned());
+            if !keys.is_empty() {
+                let instances = holders
+                    .to_return
+                    .into_iter()
+                    .map(|(key, it)| Instance::new(key, Content::Object(it)));
                 let file = self
                     .store()
-                    .save(Saved::of(&source, source.objects.keys(), &[]))?;
+                    .save(Saved::of(&Vec::from_iter(instances), &[], &[]))?;
                 let request = Request {
                     from: Some(file),
                     encryption_config: None,
-                    ..self.request_for(source.objects.keys())
+                    ..self.request_for(&keys)
                 };
                 returns.push(self.command(&request));
             }
@@ -257,22 +202,71 @@ impl Undeletion {
         Advice::new(text, commands)
     }
 
-    fn volume_advice(&self, volume: &OldVolume) -> Option<Advice> {
-        let OldVolume { claim, name, state } = volume;
-        let key = ObjectKey::cluster_wide(ResourceName::VOLUMES, name);
-        // The test keeps the command from taking the volume away from any later claim.
-        let release = |uid: &str| {
-            let test = format!(
-                r#"{{"op":"test", "path":"/spec/claimRef/uid", "value":{}}}"#,
-                serde_json::json!(uid)
+    /// The test of `field` keeps the command from taking a volume away from any later claim.
+    fn release(&self, volumes: &[ObjectKey], field: &str, value: &str) -> String {
+        let value = serde_json::json!(value);
+        let test = format!(r#"{{"op":"test", "path":"{field}", "value":{value}}}"#);
+        let patch = format!(r#"[{test}, {{"op":"remove", "path":"/spec/claimRef/uid"}}]"#);
+        self.kubectl(
+            "patch",
+            volumes,
+            &format!("--type=json -p {}", quote(&patch)),
+        )
+    }
+
+    /// Volumes in the same state share their advice, so that it stays short for any number of claims.
+    fn volumes_advice(&self) -> Vec<Advice> {
+        let (mut waiting, mut gone, mut advice) = (Vec::new(), Vec::new(), Vec::new());
+        for volume in &self.plan.volumes {
+            let is_returning = !self.plan.rejected.contains_key(&volume.claim);
+            match volume.state {
+                VolumeState::Released(_) | VolumeState::Reclaimable(_)
+                    if is_returning && volume.is_released =>
+                {
+                    waiting.push(volume)
+                }
+                VolumeState::Gone if is_returning => gone.push(&volume.claim.name),
+                VolumeState::Terminating => {}
+                _ => advice.extend(self.volume_advice(volume)),
+            }
+        }
+        if let [_, _, ..] = waiting[..] {
+            let key = |it: &&OldVolume| ObjectKey::cluster_wide(ResourceName::VOLUMES, &it.name);
+            let doomed = waiting
+                .iter()
+                .filter(|it| matches!(it.state, VolumeState::Reclaimable(_)));
+            let doomed = Vec::from_iter(doomed.map(key));
+            let mut text = format!("Bind the {} claims to their old volumes.", waiting.len());
+            let mut commands = Vec::new();
+            if !doomed.is_empty() {
+                text += " Hurry: their policy deletes them.";
+                commands.push(self.kubectl("patch", &doomed, &format!("-p {}", quote(RETAIN))));
+            }
+            commands.push(self.release(
+                &Vec::from_iter(waiting.iter().map(key)),
+                "/status/phase",
+                "Released",
+            ));
+            advice.insert(0, Advice::new(text, commands));
+        } else {
+            advice.splice(..0, waiting.iter().filter_map(|it| self.volume_advice(it)));
+        }
+        if !gone.is_empty() {
+            let text = format!(
+                "The volume of {} was deleted, and its contents do not return. The claim asks for a new, empty volume. If the storage itself still exists, undelete the volume together with the claim instead.",
+                some_of(gone)
             );
-            let patch = format!(r#"[{test}, {{"op":"remove", "path":"/spec/claimRef/uid"}}]"#);
-            self.kubectl(
-                "patch",
-                [&key],
-                &format!("--type=json -p {}", quote(&patch)),
-            )
-        };
+            advice.push(Advice::new(text, []));
+        }
+        advice
+    }
+
+    fn volume_advice(&self, volume: &OldVolume) -> Option<Advice> {
+        let OldVolume {
+            claim, name, state, ..
+        } = volume;
+        let key = ObjectKey::cluster_wide(ResourceName::VOLUMES, name);
+        let release = |uid| self.release(std::slice::from_ref(&key), "/spec/claimRef/uid", uid);
         let is_endangered = self.endangered.iter().any(|it| it.volume == *name);
         let retain = is_endangered.then(|| self.retain(name));
         let (text, commands) = match state {
@@ -291,8 +285,10 @@ impl Undeletion {
                     retain.into_iter().chain(commands).collect(),
                 )
             }
-            VolumeState::Ready => return None,
-            _ if self.plan.rejected.contains_key(claim) => return None,
+            VolumeState::Ready | VolumeState::Gone => return None,
+            _ if self.plan.rejected.contains_key(claim) && !self.plan.taken.contains_key(claim) => {
+                return None;
+            }
             VolumeState::Released(uid) => (
                 "still exists. The new claim is pending until you release it from the old one.",
                 vec![release(uid)],
@@ -310,16 +306,15 @@ impl Undeletion {
                     "The volume {name} of the claim {} is not used, because a new claim has taken that name. If the new one's contents can go, delete it with `{}` and run `{}`, which shows the rest.",
                     claim.name,
                     self.kubectl("delete", [claim], "--wait=false"),
-                    self.command(&self.request_for([claim]))
+                    self.command(&Request {
+                        window: self.window,
+                        ..self.request_for([claim])
+                    })
                 );
                 return Some(Advice::new(text, retain));
             }
             VolumeState::Taken => (
                 "now belongs to another claim, so the new one stays pending.",
-                Vec::new(),
-            ),
-            VolumeState::Gone => (
-                "was deleted, and its contents do not return. The claim asks for a new, empty volume. If the storage itself still exists, undelete the volume together with the claim instead.",
                 Vec::new(),
             ),
             VolumeState::GoneSince => (
@@ -341,12 +336,7 @@ impl Undeletion {
     /// A script can run these unattended.
     pub(super) fn remaining_patches(&self) -> Vec<Advice> {
         let mut advice = self.relevant_volume_warnings();
-        let volumes = self
-            .plan
-            .volumes
-            .iter()
-            .filter(|it| it.state != VolumeState::Terminating);
-        advice.extend(volumes.filter_map(|it| self.volume_advice(it)));
+        advice.extend(self.volumes_advice());
         for doomed in self.endangered.iter().filter(|it| {
             self.plan.terminating.is_empty()
                 && self.plan.existing.contains(&it.claim)
@@ -385,17 +375,12 @@ impl Undeletion {
         for (release, obstacle) in &self.plan.releases {
             let (name, namespace) = (&release.name, &release.namespace);
             advice.push(match obstacle {
-                Obstacle::Uninstalled(version) => {
-                    let flags = [("--kubeconfig", "--kubeconfig"), ("--context", "--kube-context")];
-                    let mut line = join(["helm", "rollback", name, &version.to_string(), "-n", namespace]);
-                    for (flag, value) in translate_flags(&self.context.options.access_flags, &flags) {
-                        line += &format!(" {flag} {value}");
-                    }
-                    Advice::new(format!("Helm still records the release {name} as uninstalled, and will not upgrade it. Roll it back, which also runs its rollback hooks."), [for_user_shell(&line)])
-                }
+                Obstacle::Reinstalled => continue,
+                Obstacle::Uninstalled(version) => Advice::new(format!("Helm still records the release {name} as uninstalled, and will not upgrade it. Roll it back, which also runs its rollback hooks."), [self.helm("rollback", release, &version.to_string())]),
                 Obstacle::Unrecorded => Advice::new(format!("No Secret in {namespace} records the Helm release {name}. If Helm kept it there, also undelete `secrets -l owner=helm,name={name}`."), []),
             });
         }
+        advice.extend(self.way_back.iter().cloned());
         advice.extend(self.unproved_advice());
         advice.extend(self.early_advice());
         advice
@@ -412,11 +397,24 @@ impl Undeletion {
             "--type=merge -p {}",
             quote(r#"{"metadata":{"ownerReferences":null}}"#)
         );
-        let patches = stranded
-            .iter()
-            .map(|it| self.kubectl("patch", [it], &flags));
-        let advice = (!stranded.is_empty()).then(|| Advice::new(text, patches));
-        advice.into_iter().chain(self.nearby_advice()).collect()
+        let mut advice = Vec::from_iter(
+            (!stranded.is_empty())
+                .then(|| Advice::new(text, [self.kubectl("patch", stranded, &flags)])),
+        );
+        advice.extend(self.nearby_advice());
+        for (window, keys) in self.other_moments.iter().filter(|it| !it.1.is_empty()) {
+            let request = Request {
+                window: *window,
+                from: self.named_source.clone(),
+                ..self.request.clone()
+            };
+            let text = format!(
+                "These belong to another installation, and are not included: {}. To return them too:",
+                some_of(keys)
+            );
+            advice.push(Advice::new(text, [self.command(&request)]));
+        }
+        advice
     }
 
     fn nearby_advice(&self) -> Option<Advice> {
@@ -429,33 +427,10 @@ impl Undeletion {
         {
             request.from = None;
         }
-        let text = "These objects outside any namespace were deleted at about the same time, and are not included. To return them too:";
+        let text = format!(
+            "These went at about the same time, and are not included: {}. To return them too:",
+            counts(&self.nearby)
+        );
         (!self.nearby.is_empty()).then(|| Advice::new(text, [self.command(&request)]))
-    }
-
-    /// The command that returns only this group.
-    pub(super) fn group_command(&self, group: &Group) -> String {
-        let named = self.request_for(&group.keys);
-        let (Some(shortcut), Some(namespace), true) = (
-            &group.shortcut,
-            &group.namespace,
-            group.keys.len() > MAX_NAMES,
-        ) else {
-            return self.command(&named);
-        };
-        let selector = match (&self.request.selector, &shortcut.label) {
-            (Some(given), Some(label)) => format!("{given},{label}").parse().ok(),
-            (given, label) => given
-                .clone()
-                .or(label.as_ref().and_then(|it| it.parse().ok())),
-        };
-        self.command(&Request {
-            words: self.request.words.clone(),
-            all: true,
-            namespaces: Namespaces::One(namespace.clone()),
-            since: Some(shortcut.since).max(self.request.since),
-            selector,
-            ..named
-        })
     }
 }

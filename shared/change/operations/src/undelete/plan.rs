@@ -7,16 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use base::error::ShownError;
 use futures_util::future::try_join_all;
 use jiff::Timestamp;
-use kube_objects::{Object, ObjectKey, Pattern, ResourceName, Sealing, Selection, Undecryptable};
+use kube_objects::object::Field;
+use kube_objects::{Object, ObjectKey, Pattern, ResourceName, Sealing, Undecryptable};
 use kubernetes::objects::{Collection, Kinds, ObjectApi, View};
 use recreation::helm::{self, Obstacle, Release};
 use recreation::remains::{Evidence, written_at};
-use recreation::{NewUids, Objects, Omission, Owner, VolumeState};
+use recreation::{Content, Instance, NewUids, Objects, Omission, Owner, VolumeState};
 use serde_json::Value;
 
 use super::presence::{Presence, Presences};
 use super::request::OlderValues;
-use super::source::{Origin, Source};
 use super::volumes::OldVolume;
 
 /// Each comparison takes a request.
@@ -33,6 +33,8 @@ pub(super) struct Plan {
     pub settled: BTreeSet<ObjectKey>,
     /// Of those that exist again with another UID, the ones that were compared.
     pub likeness: BTreeMap<ObjectKey, Likeness>,
+    /// The originals of the objects whose name another has taken.
+    pub taken: Objects,
     pub patches: Vec<(ObjectKey, Value)>,
     pub omitted: BTreeMap<ObjectKey, Omission>,
     /// With the reason.
@@ -59,15 +61,15 @@ pub(super) enum Likeness {
 }
 
 impl Plan {
-    /// Takes the `chosen` objects out of the source.
+    /// Takes the `chosen` objects out of those that were `found`. Also returns those that exist again.
     pub async fn make(
         (api, kinds): (&ObjectApi, &Kinds),
-        selection: &Selection,
-        source: &mut Source,
+        named: &BTreeSet<ObjectKey>,
+        found: &mut BTreeMap<ObjectKey, Instance>,
         chosen: &BTreeSet<ObjectKey>,
         presence: &Presences,
         older: OlderValues,
-    ) -> Result<Self, ShownError> {
+    ) -> Result<(Self, Objects), ShownError> {
         let (mut plan, mut objects) = (Self::default(), Objects::new());
         let is_in_terminating = |key: &ObjectKey| {
             key.containers()
@@ -82,24 +84,18 @@ impl Plan {
             if !is_chosen && *state == Presence::Unknown {
                 continue;
             }
-            if let Some(object) = source.objects.remove(key) {
-                objects.insert(key.clone(), object);
-            } else if let Some(problem) = source.undecoded.remove(key).filter(|_| !exists) {
-                plan.reject_undecoded(key, problem);
-            } else if !exists && source.evidence.get(key) == Some(&Evidence::NameOnly) {
-                if recreation::is_always_managed(&key.resource) {
-                    continue;
-                }
-                plan.evidence.insert(key.clone(), Evidence::NameOnly);
-                plan.rejected
-                    .insert(key.clone(), "only its name was found".to_owned());
+            let content = found.get_mut(key).map(|it| &mut it.content);
+            match content.map(|it| std::mem::replace(it, Content::NameOnly)) {
+                Some(Content::Object(object)) => drop(objects.insert(key.clone(), object)),
+                Some(content) if !exists => plan.reject_undecoded(key, content),
+                _ => {}
             }
             // What is in a terminating namespace is about to go.
             if is_chosen && exists && !is_in_terminating(key) {
                 plan.existing.insert(key.clone());
             }
         }
-        plan.omitted = recreation::omissions(&objects, selection);
+        plan.omitted = recreation::omissions(&objects, named);
         objects.retain(|key, _| !plan.omitted.contains_key(key));
         plan.settled.extend(
             plan.existing
@@ -131,9 +127,9 @@ impl Plan {
                 }
             }
         }
-        plan.weigh_evidence(source, older);
+        plan.weigh_evidence(found, older);
         // An older value says nothing about what the object should be now.
-        again.retain(|key, _| source.evidence.get(key) != Some(&Evidence::Older));
+        again.retain(|key, _| found[key].evidence != Some(Evidence::Older));
         plan.read_volumes(api).await?;
         plan.hold_back(presence);
         for volume in &plan.volumes {
@@ -145,17 +141,17 @@ impl Plan {
         }
         plan.compare(api, kinds, &again).await?;
         plan.find_stranded(api, kinds, survivors).await?;
-        plan.read_releases(api).await?;
-        Ok(plan)
+        again.retain(|key, _| chosen.contains(key));
+        plan.read_releases(api, &again).await?;
+        Ok((plan, again))
     }
 
-    fn weigh_evidence(&mut self, source: &Source, older: OlderValues) {
+    fn weigh_evidence(&mut self, found: &BTreeMap<ObjectKey, Instance>, older: OlderValues) {
+        let is_from_files = found.values().any(|it| it.evidence.is_some());
         for (key, object) in &self.create {
-            let Some(evidence) = source.evidence.get(key).copied() else {
+            let Some(evidence) = found[key].evidence else {
                 // What a named backup has added is older too, but the user has asked for it.
-                if !source.evidence.is_empty()
-                    || source.origin == Origin::Backup && source.outdated.contains(key)
-                {
+                if is_from_files {
                     self.evidence.insert(key.clone(), Evidence::Older);
                     self.older.insert(key.clone(), written_at(object));
                 }
@@ -171,9 +167,15 @@ impl Plan {
         }
     }
 
-    fn reject_undecoded(&mut self, key: &ObjectKey, problem: Option<(Undecryptable, Sealing)>) {
-        let reason = match problem {
-            Some(problem) => {
+    fn reject_undecoded(&mut self, key: &ObjectKey, content: Content) {
+        let reason = match content {
+            Content::NameOnly if recreation::is_always_managed(&key.resource) => return,
+            Content::NameOnly => {
+                self.evidence.insert(key.clone(), Evidence::NameOnly);
+                "only its name was found".to_owned()
+            }
+            Content::Undecrypted(cause, sealing) => {
+                let problem = (cause, sealing);
                 let reason = format!(
                     "it is encrypted with {}, whose keys never leave its plugin",
                     problem.1
@@ -184,7 +186,7 @@ impl Plan {
                     .push(key.clone());
                 reason
             }
-            None => "its stored value is damaged, or is neither protobuf nor JSON".to_owned(),
+            _ => "its stored value is damaged, or is neither protobuf nor JSON".to_owned(),
         };
         self.rejected.insert(key.clone(), reason);
     }
@@ -254,8 +256,13 @@ impl Plan {
         let mut again = Vec::from_iter(again);
         again.sort_by_cached_key(|(key, old)| recreation::settings_patch(key, old, None).is_none());
         again.truncate(MAX_COMPARISONS);
-        let present =
-            try_join_all(again.iter().map(|(key, old)| api.counterpart(key, old))).await?;
+        let reads = again.iter().map(async |(key, old)| {
+            // This gives a definition the version that the server serves.
+            let mut old = Object::clone(old);
+            recreation::prepare(key, &mut old);
+            api.counterpart(key, &old).await
+        });
+        let present = try_join_all(reads).await?;
         for ((key, old), new) in again.into_iter().zip(present) {
             if let Some((new, kind)) = new.zip(kinds.of(&key.resource)) {
                 let differs = recreation::differs(key, old, &new, kind.has_status);
@@ -321,8 +328,15 @@ impl Plan {
         Ok(())
     }
 
-    async fn read_releases(&mut self, api: &ObjectApi) -> Result<(), ShownError> {
-        for release in BTreeSet::from_iter(self.create.values().filter_map(helm::release_of)) {
+    /// `again` has the originals of the objects that exist with another UID.
+    async fn read_releases(&mut self, api: &ObjectApi, again: &Objects) -> Result<(), ShownError> {
+        let records = again.values().filter(|it| helm::status_of(it).is_some());
+        let releases = self
+            .create
+            .values()
+            .chain(records)
+            .filter_map(helm::release_of);
+        for release in BTreeSet::from_iter(releases) {
             let any = ObjectKey {
                 namespace: Some(release.namespace.clone()),
                 ..ObjectKey::cluster_wide("secrets", "")
@@ -334,6 +348,22 @@ impl Plan {
                 continue;
             };
             let present = Vec::from_iter(present.into_iter().map(Object::Json));
+            let is_its = |it: &Object| helm::release_of(it).as_ref() == Some(&release);
+            let is_latest = |it: &Object| {
+                is_its(it) && helm::status_of(it).is_some_and(|it| it != "superseded")
+            };
+            let lost = self
+                .with_likeness(Likeness::Different)
+                .filter_map(|it| again.get(it));
+            if self.create.values().chain(lost).any(is_latest)
+                && present.iter().any(|it| is_latest(it) && !self.is_back(it))
+            {
+                let reason = format!("the Helm release {} was installed again", release.name);
+                let held = self.create.extract_if(.., |_, it| is_its(it));
+                self.rejected.extend(held.map(|it| (it.0, reason.clone())));
+                self.releases.push((release, Obstacle::Reinstalled));
+                continue;
+            }
             let coming = self.create.iter().filter(|(key, _)| {
                 (&key.resource, &key.namespace) == (&any.resource, &any.namespace)
             });
@@ -341,6 +371,21 @@ impl Plan {
             self.releases.extend(obstacle.map(|it| (release, it)));
         }
         Ok(())
+    }
+
+    /// Whether this Secret of the cluster is one of the chosen objects.
+    fn is_back(&self, secret: &Object) -> bool {
+        let text = |name| {
+            secret
+                .at(&[Field("metadata", 1), Field(name, 0)])
+                .text()
+                .to_owned()
+        };
+        let key = ObjectKey {
+            namespace: Some(text("namespace")),
+            ..ObjectKey::cluster_wide("secrets", &text("name"))
+        };
+        self.existing.contains(&key) && self.likeness.get(&key) != Some(&Likeness::Different)
     }
 
     pub fn with_likeness(&self, likeness: Likeness) -> impl Iterator<Item = &ObjectKey> {

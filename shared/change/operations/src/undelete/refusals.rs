@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use base::human::{human_age, human_time, pluralize};
 use kube_objects::{ObjectKey, Selection, Undecryptable};
 use planner::{Choice, Refusal, RefusalId};
+use recreation::Window;
 use recreation::remains::Evidence;
 
 use super::files::Files;
@@ -56,9 +57,11 @@ impl Undeletion {
             _ => format!("{} are still terminating", some_of(&self.plan.terminating)),
         };
         let advice = [self.relevant_volume_warnings(), self.unblocking.clone()].concat();
-        let remedy = Vec::from_iter(advice.iter().map(|it| it.text.as_str())).join(" ");
-        let commands = Vec::from_iter(advice.into_iter().flat_map(|it| it.commands));
-        Some(Refusal::new(RefusalId::StillTerminating, sentence, remedy).with_commands(commands))
+        Some(Advice::refusal(
+            RefusalId::StillTerminating,
+            &sentence,
+            advice,
+        ))
     }
 
     pub(super) async fn not_found_refusal(
@@ -67,19 +70,24 @@ impl Undeletion {
         selection: &Selection,
         missing: &[ObjectKey],
     ) -> Refusal {
-        let subject = match (missing, self.request.since) {
-            ([], None) => format!("anything for `{}`", self.request.subject()),
-            ([], Some(since)) => format!(
-                "anything for `{}` since {}",
-                self.request.subject(),
-                human_time(since)
+        let (window, request) = (self.request.window, &self.request);
+        let subject = match missing {
+            [] => format!(
+                "anything for `{}{}`",
+                request.subject(),
+                request.window_arguments()
             ),
-            _ => some_of(missing),
+            _ if window.is_open() => some_of(missing),
+            _ => format!(
+                "{} for `{}`",
+                some_of(missing),
+                request.window_arguments().trim_start()
+            ),
         };
         let mut remedy = Vec::new();
         let sentence = if self.origin == Origin::History {
             remedy.push(
-                match self.limits.is_empty() && self.request.since.is_none() {
+                match self.limits.is_empty() && window.is_open() {
                     true => "Check the name and the namespace. If they are right, it is too late for the history."
                         .to_owned(),
                     false => "Check the name and the namespace.".to_owned(),
@@ -91,7 +99,7 @@ impl Undeletion {
             });
             format!("no deletion of {subject} was found in etcd's history")
         } else if self.origin == Origin::Files && self.named_source.is_none() {
-            let is_covered = self.reach.is_some_and(|it| Some(it) < self.request.since);
+            let is_covered = self.reach.is_some_and(|it| Some(it) < window.since);
             remedy.push(match is_covered {
                 true => "Check the namespace, and try an earlier `--since`.".to_owned(),
                 false => "Check the name and the namespace. If they are right, it is too late."
@@ -116,24 +124,22 @@ impl Undeletion {
             remedy.push(format!("The search left out {}, as unreadable or older than the newest {MAX_OPENED_BACKUPS}.", pluralize(unopened as u64, "backup")));
         }
         remedy.push(match (offers.is_empty(), files.reaches_nodes()) {
-            (false, _) if self.request.since.is_some() || self.request.selector.is_some() => {
+            (false, _) if !window.is_open() || self.request.selector.is_some() => {
                 "These files have other objects, which may not match. A backup also has what was deleted on purpose, so read the plan:".to_owned()
             }
             (false, _) => "These files have what is missing:".to_owned(),
-            (true, true) => "No file that was searched here or on the nodes has it. Name a backup with `--from FILE`.".to_owned(),
-            (true, false) => "No file that was searched on this machine has it. Name a backup with `--from FILE`, or search the nodes with `--ssh`.".to_owned(),
+            (true, true) => "No backup or saved file in the usual places has it. Name a backup with `--from FILE`.".to_owned(),
+            (true, false) => "No backup or saved file in the usual places on this machine has it. Name a backup with `--from FILE`.".to_owned(),
         });
         let choices = offers.into_iter().map(|(path, label)| {
             let request = Request {
                 from: Some(path),
-                since: None,
+                window: Window::default(),
                 ..self.request.clone()
             };
             Choice::new(label, [self.command(&request).into()])
         });
-        // Plain `--all` keeps to the history.
-        let can_go_further = self.request.since.is_some() || !missing.is_empty();
-        let further = (self.origin == Origin::History && !files.reaches_nodes() && can_go_further).then(|| {
+        let further = (self.origin == Origin::History && !files.reaches_nodes()).then(|| {
             Choice::new(
                 "The members' files often keep deleted objects for hours. If you can log in to the nodes, search them at once.",
                 [self.command_over_ssh().into()],
@@ -160,15 +166,20 @@ impl Undeletion {
             return None;
         }
         let sentence = format!("the last value of {} was not found", some_of(unproved));
-        let (advice, mut remedy) = (self.unproved_advice(), self.source_notes());
-        remedy.extend(
+        let mut notes = self.source_notes();
+        notes.extend(
             (!plan.older.is_empty())
                 .then(|| format!("These have an older value: {}.", self.older_values())),
         );
-        remedy.extend(advice.iter().map(|it| it.text.clone()));
-        let remedy = remedy.join(" ");
-        let commands = Vec::from_iter(advice.into_iter().flat_map(|it| it.commands));
-        Some(Refusal::new(RefusalId::ObjectsNotFound, sentence, remedy).with_commands(commands))
+        let advice = notes
+            .iter()
+            .map(|it| Advice::new(it, []))
+            .chain(self.unproved_advice());
+        Some(Advice::refusal(
+            RefusalId::ObjectsNotFound,
+            &sentence,
+            advice.collect(),
+        ))
     }
 
     pub(super) fn unproved_advice(&self) -> Vec<Advice> {
@@ -207,11 +218,7 @@ impl Undeletion {
         let is_other = |path: &PathBuf| Some(path) != self.request.from.as_ref();
         let (mut offers, mut unopened) = (Vec::new(), 0);
         for (path, saved) in self.store().files().filter(|it| is_other(&it.0)) {
-            let source = saved.into_source(selection, &[]);
-            let keys = source
-                .objects
-                .into_keys()
-                .chain(source.undecoded.into_keys());
+            let keys = saved.keys().into_iter().cloned();
             if offers.len() < MAX_OFFERS && self.has_lost_object(keys, selection, missing).await {
                 offers.push((path, "What an earlier search has saved.".to_owned()));
             }

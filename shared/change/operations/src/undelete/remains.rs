@@ -6,15 +6,16 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use base::error::ShownError;
-use cluster::data::MemberRemains;
+use cluster::data::{MemberRemains, StoredData};
 use jiff::Timestamp;
 use kube_objects::remains::{Remains, Search, Trace};
-use kube_objects::{EncryptionConfig, Selection, StoredValue};
+use kube_objects::{EncryptionConfig, Object, ResourceName, Selection, StoredValue};
 use recreation::remains::{Evidence, Resolved};
+use recreation::{Content, Instance};
 
 use super::files::Files;
 use super::refusals::MAX_OPENED_BACKUPS;
-use super::source::{Origin, Source, decode};
+use super::source::{Origin, Source, decrypt, instance_of};
 
 pub(super) struct Query<'a> {
     pub files: &'a Files<'a>,
@@ -32,12 +33,32 @@ impl Query<'_> {
         }
     }
 
+    async fn read(&self, data: &StoredData, search: &Search) -> Result<Remains, ShownError> {
+        let mut remains = data.remains(search).await?;
+        self.unseal(&mut remains).await?;
+        Ok(remains)
+    }
+
+    async fn unseal(&self, remains: &mut Remains) -> Result<(), ShownError> {
+        let keys = self.files.keys_for(remains.sealed_values()).await?;
+        remains.unseal(|resource, key, value| {
+            decrypt(&ResourceName::new(resource, ""), key, value, keys).ok()
+        });
+        Ok(())
+    }
+
     /// Returns `None` without node access.
     pub async fn in_members(&self, backup: Option<&Path>) -> Result<Option<Source>, ShownError> {
         let Some(cluster) = self.files.cluster().await? else {
             return Ok(None);
         };
-        let MemberRemains { searched, failures } = cluster.remains(&self.search()).await;
+        let MemberRemains {
+            mut searched,
+            failures,
+        } = cluster.remains(&self.search()).await;
+        for (_, remains) in &mut searched {
+            self.unseal(remains).await?;
+        }
         let mut searched = searched.into_iter();
         let Some((_, mut remains)) = searched.next().filter(|it| it.1.log.is_some()) else {
             return Err(
@@ -54,6 +75,10 @@ impl Query<'_> {
                 "these nodes have the data of another cluster than the kubeconfig's",
             ));
         }
+        if remains.cluster.is_none() || self.cluster.is_none() {
+            let limit = "it was not checked that these nodes belong to the kubeconfig's cluster, because the namespace kube-system could not be read";
+            remains.limits.push(limit.to_owned());
+        }
         remains.cluster = remains.cluster.or(self.cluster.clone());
         let mut shorter = Vec::new();
         for (data, other) in searched {
@@ -65,14 +90,18 @@ impl Query<'_> {
         }
         for data in shorter {
             if let Some(search) = self.missing_copies(&remains).await? {
-                match data.remains(&search).await {
+                match self.read(&data, &search).await {
                     Ok(other) => drop(add_copies(&mut remains, other)),
                     Err(error) => remains.limits.push(error.one_line()),
                 }
             }
         }
         let mut source = self.complete(remains, backup).await?;
-        if source.evidence.values().any(|it| *it != Evidence::Last) {
+        if source
+            .instances
+            .iter()
+            .any(|it| it.evidence != Some(Evidence::Last))
+        {
             source.limits.extend(failures);
         }
         Ok(Some(source))
@@ -81,7 +110,7 @@ impl Query<'_> {
     pub async fn in_directory(&self, path: &Path) -> Result<Source, ShownError> {
         let remains = self
             .files
-            .with_data(path, async |data| data.remains(&self.search()).await)
+            .with_data(path, async |data| self.read(data, &self.search()).await)
             .await?;
         self.complete(remains, None).await
     }
@@ -107,7 +136,7 @@ impl Query<'_> {
             // Among the files that were found are also those that are no backup.
             if let Ok(other) = self
                 .files
-                .with_data(&path, async |data| data.remains(copies).await)
+                .with_data(&path, async |data| self.read(data, copies).await)
                 .await
                 && other.cluster.is_some()
                 && add_copies(&mut remains, other)
@@ -130,15 +159,20 @@ impl Query<'_> {
             ..Source::default()
         };
         for found in self.resolve(&remains, keys) {
-            source
-                .deletions
-                .insert(found.trace.key.clone(), found.deletion);
-            source
-                .evidence
-                .insert(found.trace.key.clone(), found.evidence);
-            if let Some(value) = found.value {
-                source.add(stored(found.trace, value), keys);
-            }
+            let Trace { key, etcd_key, .. } = found.trace;
+            let mut instance = match found.value {
+                Some(value) => instance_of(
+                    StoredValue {
+                        key: key.clone(),
+                        etcd_key: etcd_key.clone(),
+                        value: value.to_vec(),
+                    },
+                    keys,
+                ),
+                None => Instance::new(key.clone(), Content::NameOnly),
+            };
+            instance.evidence = Some(found.evidence);
+            source.instances.push(instance.deleted(found.deletion));
         }
         Ok(source)
     }
@@ -155,7 +189,9 @@ impl Query<'_> {
     }
 
     fn resolve<'r>(&self, remains: &'r Remains, keys: &[EncryptionConfig]) -> Vec<Resolved<'r>> {
-        let decode = |trace: &Trace, value: &[u8]| decode(&stored(trace, value), keys).ok()?;
+        let decode = |trace: &Trace, value: &[u8]| {
+            Object::parse(&decrypt(&trace.key.resource, &trace.etcd_key, value, keys).ok()?)
+        };
         recreation::remains::resolve(remains, self.selection, &decode)
     }
 
@@ -172,14 +208,6 @@ impl Query<'_> {
             }
         }
         Ok((!wanted.is_empty()).then_some(Search::Copies(wanted)))
-    }
-}
-
-fn stored(trace: &Trace, value: &[u8]) -> StoredValue {
-    StoredValue {
-        key: trace.key.clone(),
-        etcd_key: trace.etcd_key.clone(),
-        value: value.to_vec(),
     }
 }
 

@@ -9,9 +9,9 @@ use base::human::{human_age, human_time, pluralize};
 use base::terminal::printable;
 use engine::journal::Outcome;
 use engine::{Report, Summary, Table, exit};
-use kube_objects::{ObjectKey, Pattern, ResourceName, Selection};
+use kube_objects::{ObjectKey, ResourceName};
 use recreation::remains::Evidence;
-use recreation::{Group, Omission};
+use recreation::{Group, Instance, Omission};
 use serde_json::{Value, json};
 
 use super::Undeletion;
@@ -19,9 +19,14 @@ use super::next_steps::Advice;
 use super::ownership::UNFINISHED;
 use super::plan::Likeness;
 use super::presence::{Presence, Presences};
-use super::source::{Origin, Source};
+use super::saved::Saved;
+use super::source::Origin;
+use super::taken::TAKEN;
 
+const DIFFERS: &str = "exists again, but differs";
 const SHOWN_NAMES: usize = 3;
+/// Nobody reads a longer table before a run that is already confirmed.
+const MAX_UNREAD_ROWS: usize = 4;
 
 /// As in `a, b, c and 4 more`.
 pub(super) fn some_of(all: impl IntoIterator<Item: Display>) -> String {
@@ -38,7 +43,7 @@ pub(super) fn some_of(all: impl IntoIterator<Item: Display>) -> String {
     }
 }
 
-fn by_resource<'k>(
+pub(super) fn by_resource<'k>(
     keys: impl IntoIterator<Item = &'k ObjectKey>,
 ) -> BTreeMap<&'k ResourceName, Vec<&'k ObjectKey>> {
     let mut groups = BTreeMap::<_, Vec<_>>::new();
@@ -71,17 +76,16 @@ impl Undeletion {
         }
     }
 
-    /// `source` has what the plan has not taken.
     pub(super) fn notes_on(
         &self,
-        source: &Source,
-        selection: &Selection,
+        found: &BTreeMap<ObjectKey, Instance>,
         presence: &Presences,
+        frequent: &BTreeSet<ObjectKey>,
     ) -> Vec<String> {
         let mut notes = Vec::new();
         let create = &self.plan.create;
-        let outdated = Vec::from_iter(create.keys().filter(|it| source.outdated.contains(it)));
-        if !outdated.is_empty() && source.origin == Origin::History {
+        let outdated = Vec::from_iter(create.keys().filter(|it| found[it].is_outdated));
+        if !outdated.is_empty() && self.origin == Origin::History {
             let count = pluralize(outdated.len() as u64, "object");
             notes.push(format!("The history was only sampled for {count}, so the time of deletion is rough, and a change shortly before it may be missing: {}.", some_of(outdated)));
         }
@@ -92,22 +96,8 @@ impl Undeletion {
                 some_of(unread)
             ));
         }
-        let has_all_kinds = selection.0.iter().any(|it| {
-            it.key()
-                .and_then(|it| Pattern::contents_of(&it))
-                .as_ref()
-                .unwrap_or(it)
-                .resource
-                .is_none()
-        });
-        let definitions = source.deletions.keys().filter(|it| {
-            it.resource.as_str() == ResourceName::DEFINITIONS
-                && source.objects.contains_key(it)
-                && self.kinds.of(&ResourceName::new(&it.name, "")).is_none()
-        });
-        let names = some_of(definitions.map(|it| format!("crd/{}", it.name)));
-        if has_all_kinds && !names.is_empty() {
-            notes.push(format!("Objects of a kind whose definition is gone cannot be read. To return those too, undelete {names} next."));
+        if !frequent.is_empty() {
+            notes.push(format!("These are deleted all the time, so only their last deletion counts: {}. Name one to choose another.", some_of(frequent)));
         }
         let mut cautions = BTreeMap::<_, Vec<_>>::new();
         for (key, object) in create {
@@ -137,7 +127,9 @@ impl Undeletion {
     fn rejections(&self) -> Vec<String> {
         let mut groups = BTreeMap::<_, Vec<_>>::new();
         for (key, reason) in &self.plan.rejected {
-            groups.entry(reason).or_default().push(key);
+            if reason != TAKEN {
+                groups.entry(reason).or_default().push(key);
+            }
         }
         Vec::from_iter(
             groups
@@ -153,7 +145,7 @@ impl Undeletion {
                 .with_likeness(Likeness::Different)
                 .map(|it| printable(&it.to_string())),
         );
-        (!names.is_empty()).then(|| ("exists again, but differs", names.join(", ")))
+        (!names.is_empty()).then(|| (DIFFERS, names.join(", ")))
     }
 
     pub(super) fn with_evidence(&self, evidence: Evidence) -> impl Iterator<Item = &ObjectKey> {
@@ -185,27 +177,35 @@ impl Undeletion {
         };
         let reach = self
             .reach
-            .map(|it| format!("{} ({} ago)", human_time(it), human_age(it)));
+            .map(|it| format!(", back to {} ({} ago)", human_time(it), human_age(it)));
         let deleted = match &self.groups[..] {
             [only] => only.time.map(human_time),
             _ => None,
         };
         let unknown = (self.origin == Origin::History)
-            .then(|| "an unknown time, probably five to ten minutes ago".to_owned());
+            .then(|| ", probably for the last five to ten minutes".to_owned());
         let uncompared = plan
             .existing
             .iter()
             .filter(|it| !plan.likeness.contains_key(it) && !plan.finish.contains_key(it));
         let mut facts = vec![
-            ("source", self.source()),
             (
-                "searched at least back to",
-                reach.or(unknown).unwrap_or_default(),
+                "source",
+                self.source() + &reach.or(unknown).unwrap_or_default(),
+            ),
+            (
+                "not searched, as their definition is gone",
+                some_of(&self.unsearched),
             ),
             ("deleted at about", deleted.unwrap_or_default()),
             (
                 "proved to be the last value",
-                counts(self.with_evidence(Evidence::Last)),
+                match self.with_evidence(Evidence::Last).eq(plan.create.keys())
+                    && !plan.create.is_empty()
+                {
+                    true => "all".to_owned(),
+                    false => counts(self.with_evidence(Evidence::Last)),
+                },
             ),
             ("older value", self.older_values()),
             (
@@ -249,11 +249,13 @@ impl Undeletion {
             "name_only": Vec::from_iter(self.with_evidence(Evidence::NameOnly)),
             "existing": self.plan.existing,
             "differing": Vec::from_iter(self.plan.with_likeness(Likeness::Different)),
+            "taken": Vec::from_iter(self.plan.taken.keys()),
             "deleted_nearby": self.nearby,
             "left_out": Vec::from_iter(self.plan.omitted.keys()),
             "rejected": Vec::from_iter(self.plan.rejected.iter().map(|(key, reason)| json!({"object": key, "reason": reason}))),
             "changes": self.changes,
             "limits": self.limits,
+            "notes": self.notes,
             "remaining_commands": Vec::from_iter(self.remaining_patches().into_iter().flat_map(|it| it.commands)),
             "further_commands": Vec::from_iter(self.further_work().into_iter().flat_map(|it| it.commands)),
         })
@@ -266,19 +268,7 @@ impl Undeletion {
             let time = group
                 .time
                 .map_or("At an unknown time".to_owned(), human_time);
-            let place = group
-                .namespace
-                .as_ref()
-                .map_or("outside any namespace".to_owned(), |it| format!("in {it}"));
-            let kinds = by_resource(&group.keys).into_iter();
-            let names = kinds.map(|(resource, keys)| {
-                format!(
-                    "{} {}",
-                    self.short_name(resource),
-                    some_of(keys.iter().map(|it| &it.name))
-                )
-            });
-            let heading = format!("{time}, {place}: {}", Vec::from_iter(names).join("; "));
+            let heading = format!("{time}: {}", self.inventory(&Vec::from_iter(&group.keys)));
             text += &format!("\n\n{}", Advice::new(heading, [self.group_command(group)]));
         }
         text
@@ -300,14 +290,18 @@ impl Undeletion {
                     some_of(keys.iter().map(name)),
                 ]
             });
+        let (mut rows, is_confirmed) = (Vec::from_iter(rows), self.saving.is_confirmed);
         let context = target.context.as_deref().unwrap_or("this pod's");
         let mut facts = vec![("cluster", format!("{context} ({})", target.server))];
-        facts.extend((!namespaces.is_empty()).then(|| ("namespace", some_of(&namespaces))));
+        if is_confirmed && rows.len() > MAX_UNREAD_ROWS {
+            rows.clear();
+            facts.push(("objects", counts(create.keys())));
+        }
         facts.extend(self.facts());
 
-        let mut notes =
-            Vec::from_iter((self.request.all && self.groups.len() > 1).then(|| self.group_list()));
-        notes.extend(self.source_notes());
+        let mut notes = Vec::from_iter(
+            (self.request.all && self.groups.len() > 1 && !is_confirmed).then(|| self.group_list()),
+        );
         if !self.request.unread_definitions.is_empty() {
             let names = some_of(self.request.unread_definitions.iter().map(|it| &it.name));
             notes.push(format!("The resources of {names} can be read only once their definition is back. They return in this run too, so confirm it before the history expires."));
@@ -317,30 +311,40 @@ impl Undeletion {
             !engine::Operation::steps(self).is_empty(),
             self.early_advice(),
         );
-        for advice in self.remaining_work() {
-            let is_for_later = has_report && early.iter().all(|it| it.text != advice.text);
-            notes.push(if is_for_later {
-                advice.text
-            } else {
-                advice.to_string()
-            });
+        // The report says the rest at once.
+        if has_report && is_confirmed {
+            facts.retain(|it| !["not returned", DIFFERS].contains(&it.0));
+        } else {
+            notes.extend(self.source_notes());
+            for advice in self.remaining_work() {
+                let is_for_later = has_report && early.iter().all(|it| it.text != advice.text);
+                notes.push(if is_for_later {
+                    advice.text
+                } else {
+                    advice.to_string()
+                });
+            }
+            notes.extend(self.saving_note());
         }
-        notes.extend(self.saving_note());
         let title = match (create.len(), self.plan.finish.len()) {
             _ if !self.refusals.is_empty() => String::new(),
             (0, 0) => "create nothing".to_owned(),
             (0, count) => format!("complete {}", pluralize(count as u64, "object")),
-            (count, _) => format!("create {} again", pluralize(count as u64, "deleted object")),
+            (count, _) => {
+                let place =
+                    (!namespaces.is_empty()).then(|| format!(", in {}", some_of(&namespaces)));
+                format!(
+                    "create {} again{}",
+                    pluralize(count as u64, "deleted object"),
+                    place.unwrap_or_default()
+                )
+            }
         };
         Summary {
             schema: "kubectl-etcd/undelete-plan/v1",
             table: Table {
                 columns: &["RESOURCE", "COUNT", "NAMES"],
-                rows: if title.is_empty() {
-                    Vec::new()
-                } else {
-                    rows.collect()
-                },
+                rows: if title.is_empty() { Vec::new() } else { rows },
             },
             title,
             confirmation: "undelete".to_owned(),
@@ -361,38 +365,48 @@ impl Undeletion {
             }),
         );
         facts.extend(self.differing());
-        let mut next = Vec::from_iter(self.remaining_work().iter().map(Advice::to_string));
+        facts.extend(self.source_notes().into_iter().map(|it| ("note", it)));
+        let mut next = self.remaining_work();
         let rejected = self.plan.rejected.len() as u64;
-        let is_correctable = |key| {
-            self.plan
-                .evidence
-                .get(key)
-                .is_none_or(|it| *it == Evidence::Last)
+        let is_correctable = |(key, reason): (_, &String)| {
+            reason != TAKEN
+                && self
+                    .plan
+                    .evidence
+                    .get(key)
+                    .is_none_or(|it| *it == Evidence::Last)
         };
-        if self.unblocking.is_empty()
-            && (self.plan.rejected.keys().any(is_correctable)
+        let again = self.command(&self.again());
+        if next.iter().all(|it| !it.commands.contains(&again))
+            && self.unblocking.is_empty()
+            && (self.plan.rejected.iter().any(is_correctable)
                 || self.changes.contains_key(UNFINISHED))
         {
-            next.push(
-                Advice::new(
-                    "Once the causes are corrected, this does the rest:",
-                    [self.command(&self.again())],
-                )
-                .to_string(),
-            );
+            next.push(Advice::new(
+                "Once the causes are corrected, this does the rest:",
+                [again],
+            ));
         }
         let file = self
             .request
             .from
             .iter()
-            .filter(|it| self.origin != Origin::Backup && it.exists());
-        let file = BTreeSet::from_iter(file.chain(&self.exported)).into_iter();
-        next.extend(file.map(|it| {
-            format!(
-                "This file still has deleted objects. Delete it when you no longer need them: {}",
-                it.display()
-            )
-        }));
+            .filter(|_| self.origin != Origin::Backup);
+        for file in BTreeSet::from_iter(file.chain(&self.exported)) {
+            if let Ok(Some(saved)) = Saved::read(file) {
+                let (names, file) = (some_of(saved.keys()), file.display());
+                next.push(Advice::new(
+                    format!("When you no longer need its copy of {names}, delete {file}"),
+                    [],
+                ));
+            }
+        }
+        let list = (1..)
+            .zip(&next)
+            .map(|(number, it)| format!("\n{number}. {it}"));
+        let next = Vec::from_iter(
+            (!next.is_empty()).then(|| format!("Left to do:{}", String::from_iter(list))),
+        );
         Report {
             subject: pluralize(self.created.len() as u64, "object"),
             result: if rejected == 0 {
@@ -403,7 +417,6 @@ impl Undeletion {
             facts,
             next,
             details: self.details("created", self.created.keys().collect()),
-            warnings: self.source_notes(),
             exit_code: if rejected == 0 {
                 exit::DONE
             } else {

@@ -7,11 +7,12 @@ use std::path::PathBuf;
 
 use base::error::ShownError;
 use base::shell::{join, quote};
-use jiff::Timestamp;
 use kube_objects::{ObjectKey, Pattern, ResourceName, Selection};
 use kubernetes::objects::Kinds;
-use recreation::LabelSelector;
+use recreation::{LabelSelector, Window};
 use serde::{Deserialize, Serialize};
+
+use super::Manifests;
 
 pub(super) const FILE: &str = "undelete.json";
 
@@ -43,7 +44,10 @@ pub struct Request {
     pub from: Option<PathBuf>,
     pub encryption_config: Option<PathBuf>,
     pub selector: Option<LabelSelector>,
-    pub since: Option<Timestamp>,
+    #[serde(flatten)]
+    pub window: Window,
+    #[serde(default)]
+    pub manifests: Manifests,
     #[serde(default)]
     pub older: OlderValues,
     /// A saved file can gain objects, and a resumed run creates only these.
@@ -51,6 +55,8 @@ pub struct Request {
     /// The definitions whose resources can be read from the history only once they are back.
     #[serde(default)]
     pub unread_definitions: BTreeSet<ObjectKey>,
+    /// The names that other objects had taken before the run began.
+    pub taken: Option<BTreeSet<ObjectKey>>,
 }
 
 impl Request {
@@ -104,7 +110,7 @@ impl Request {
             Namespaces::One(name) => Some(name.clone()),
             _ => None,
         };
-        let mut patterns = Vec::new();
+        let mut patterns = self.manifests.patterns(kinds);
         for (word, name) in self.pairs()? {
             let category = Vec::from_iter(
                 kinds
@@ -148,6 +154,9 @@ impl Request {
     /// The arguments that select the objects, quoted for a shell.
     pub(super) fn subject(&self) -> String {
         let mut words = Vec::from_iter(self.words.iter().map(String::as_str));
+        let paths = Vec::from_iter(self.manifests.paths.iter().map(|it| it.to_string_lossy()));
+        words.extend(paths.iter().flat_map(|it| ["-f", it]));
+        words.extend(self.manifests.is_recursive.then_some("-R"));
         let selector = self.selector.as_ref().map(LabelSelector::to_string);
         match &selector {
             Some(selector) => words.extend(["-l", selector]),
@@ -161,12 +170,21 @@ impl Request {
         join(words)
     }
 
+    /// It is empty, or begins with a space.
+    pub(super) fn window_arguments(&self) -> String {
+        let mut line = String::new();
+        for (flag, time) in [
+            ("--since", self.window.since),
+            ("--until", self.window.until),
+        ] {
+            line.extend(time.map(|it| format!(" {flag} {}", base::human::human_time(it))));
+        }
+        line
+    }
+
     pub(super) fn arguments(&self) -> String {
         let mut line = format!("undelete {}", self.subject());
-        line.extend(
-            self.since
-                .map(|it| format!(" --since {}", base::human::human_time(it))),
-        );
+        line += &self.window_arguments();
         for (flag, path) in [
             ("--from", &self.from),
             ("--encryption-config", &self.encryption_config),
@@ -243,5 +261,15 @@ mod tests {
             ),
             (1, 1)
         );
+        let request: Request = serde_json::from_str(include_str!(
+            "../../testdata/undelete/undelete-manifests.json"
+        ))
+        .unwrap();
+        assert_eq!(
+            request.arguments(),
+            "undelete -f app.yaml --until 2027-01-04T20:00:00Z"
+        );
+        let selection = request.selection(&Kinds::default()).unwrap();
+        assert_eq!(Some(selection.named().collect()), request.taken);
     }
 }

@@ -12,12 +12,12 @@ use std::path::{Path, PathBuf};
 use base::error::ShownError;
 use cli::system::{create_private_dir, private_file};
 use kube_objects::{EncryptionConfig, Extract, Object, ObjectKey, Pattern, Selection, StoredValue};
-use recreation::Deletion;
 use recreation::remains::Evidence;
+use recreation::{Content, Deletion, Instance};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::source::{Origin, Source};
+use super::source::{Origin, Source, instance_of};
 use crate::member_files::files::local_error;
 
 const SCHEMA: &str = "kubectl-etcd/deleted-objects/v1";
@@ -79,38 +79,30 @@ impl Saved {
     }
 
     /// `searches` is empty if a filter has left selected objects out.
-    pub fn of<'k>(
-        source: &Source,
-        keys: impl IntoIterator<Item = &'k ObjectKey>,
+    pub fn of<'i>(
+        instances: impl IntoIterator<Item = &'i Instance>,
+        limits: &[String],
         searches: &[Pattern],
     ) -> Self {
-        let mut keys = BTreeSet::from_iter(keys.into_iter().cloned());
-        keys.extend(BTreeSet::from_iter(
-            keys.iter().flat_map(ObjectKey::containers),
-        ));
-        let entries = keys.into_iter().filter_map(|key| {
-            let (deletion, evidence) = (
-                source.deletions.get(&key).copied(),
-                source.evidence.get(&key).copied(),
-            );
-            let (etcd_key, value) = match source.sealed.get(&key) {
-                Some(sealed) => (sealed.etcd_key.clone(), sealed.value.clone()),
-                None if evidence == Some(Evidence::NameOnly) => Default::default(),
-                None => (String::new(), source.objects.get(&key)?.encode().1),
+        let entries = instances.into_iter().filter_map(|instance| {
+            let (etcd_key, value) = match (&instance.sealed, &instance.content) {
+                (Some(sealed), _) => (sealed.etcd_key.clone(), sealed.value.clone()),
+                (None, Content::NameOnly) => Default::default(),
+                (None, _) => (String::new(), instance.object()?.encode().1),
             };
             Some(Entry {
                 stored: StoredValue {
-                    key,
+                    key: instance.key.clone(),
                     etcd_key,
                     value,
                 },
-                deletion,
-                evidence,
+                deletion: instance.deletion,
+                evidence: instance.evidence,
             })
         });
         let found = Found {
             objects: entries.collect(),
-            limits: source.limits.clone(),
+            limits: limits.to_vec(),
         };
         Self {
             searches: searches.to_vec(),
@@ -121,6 +113,10 @@ impl Saved {
 
     pub fn values(&self) -> impl Iterator<Item = &[u8]> {
         self.found.objects.iter().map(|it| &it.stored.value[..])
+    }
+
+    pub fn keys(&self) -> BTreeSet<&ObjectKey> {
+        self.found.objects.iter().map(|it| &it.stored.key).collect()
     }
 
     pub fn into_source(self, selection: &Selection, keys: &[EncryptionConfig]) -> Source {
@@ -135,19 +131,20 @@ impl Saved {
             evidence,
         } in self.found.objects
         {
-            source
-                .deletions
-                .extend(deletion.map(|it| (stored.key.clone(), it)));
-            source
-                .evidence
-                .extend(evidence.map(|it| (stored.key.clone(), it)));
-            if evidence != Some(Evidence::NameOnly) {
-                source.add(stored, keys);
-            }
+            let instance = match evidence {
+                Some(Evidence::NameOnly) => Instance::new(stored.key, Content::NameOnly),
+                _ => instance_of(stored, keys),
+            };
+            source.instances.push(Instance {
+                deletion,
+                evidence,
+                ..instance
+            });
         }
+        let keys = BTreeSet::from_iter(source.keys().into_iter().cloned());
         for key in selection
             .named()
-            .filter(|it| self.server.is_some() && source.objects.contains_key(it))
+            .filter(|it| self.server.is_some() && keys.contains(it))
         {
             if let Some(contents) = Pattern::contents_of(&key)
                 && key.resource.group().is_empty()
@@ -171,7 +168,10 @@ impl Saved {
         // The history counts revisions, and a log counts entries.
         let is_from_files =
             |saved: &Self| saved.found.objects.iter().any(|it| it.evidence.is_some());
-        entries.map(|it| it.stored.value.len()).sum::<usize>() <= Extract::MAX_BYTES
+        // A file with several deletions of a name stays as it is, because printed commands divide it by time.
+        own.len() == self.found.objects.len()
+            && other.keys().len() == other.found.objects.len()
+            && entries.map(|it| it.stored.value.len()).sum::<usize>() <= Extract::MAX_BYTES
             && is_from_files(self) == is_from_files(other)
             && other.found.objects.iter().all(|new| {
                 own.get(&new.stored.key).is_none_or(|old| {
@@ -186,7 +186,7 @@ impl Saved {
     }
 
     fn join(&mut self, other: Self) {
-        let keys = BTreeSet::from_iter(other.found.objects.iter().map(|it| &it.stored.key));
+        let keys = other.keys();
         self.found
             .objects
             .retain(|it| !keys.contains(&it.stored.key));
@@ -295,13 +295,13 @@ impl Store {
         result.map_err(local_error(path))
     }
 
-    /// The same patch always gets the same file.
-    pub fn save_patch(&self, patch: &Value) -> Result<PathBuf, ShownError> {
+    /// Writes a file for a printed command. The same content always gets the same name.
+    pub fn save_input(&self, prefix: &str, content: &Value) -> Result<PathBuf, ShownError> {
         let path = self
             .directory
-            .join(short_name("patch-", &patch.to_string()));
+            .join(short_name(prefix, &content.to_string()));
         self.lock()
-            .and_then(|_lock| write(&path, patch))
+            .and_then(|_lock| write(&path, content))
             .map_err(local_error(&path))?;
         Ok(path)
     }
@@ -348,6 +348,7 @@ mod tests {
         for (name, deletions) in [
             ("deleted.json", 0),
             ("deleted-dated.json", 1),
+            ("deleted-twice.json", 2),
             ("deleted-from-files.json", 3),
         ] {
             let path = Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -357,12 +358,15 @@ mod tests {
                 .unwrap()
                 .unwrap()
                 .into_source(&Selection::default(), &[]);
-            let keys = Vec::from_iter(source.objects.keys().map(ObjectKey::to_string));
-            assert_eq!(keys, ["configmaps/settings in shop"]);
-            assert_eq!(source.deletions.len(), deletions);
+            let all = || source.instances.iter();
+            let keys = all().filter(|it| it.object().is_some());
+            let keys = BTreeSet::from_iter(keys.map(|it| it.key.to_string()));
+            assert_eq!(Vec::from_iter(keys), ["configmaps/settings in shop"]);
+            assert_eq!(all().flat_map(|it| it.deletion).count(), deletions);
             if deletions == 3 {
-                let evidence = [Evidence::NameOnly, Evidence::Older, Evidence::Last];
-                assert!(source.evidence.values().eq(&evidence) && source.sealed.len() == 1);
+                let evidence = [Evidence::Older, Evidence::Last, Evidence::NameOnly];
+                assert!(all().flat_map(|it| it.evidence).eq(evidence));
+                assert_eq!(all().flat_map(|it| &it.sealed).count(), 1);
             }
         }
     }
@@ -376,13 +380,10 @@ mod tests {
         };
         let key = |name| ObjectKey::cluster_wide("secrets", name);
         let save = |server, name, uid| {
-            let mut source = Source::default();
-            source.objects.insert(
-                key(name),
-                Object::Json(json!({"apiVersion": "v1", "metadata": {"uid": uid}})),
-            );
+            let object = Object::Json(json!({"apiVersion": "v1", "metadata": {"uid": uid}}));
+            let instance = Instance::new(key(name), Content::Object(object));
             store(server)
-                .save(Saved::of(&source, [&key(name)], &[]))
+                .save(Saved::of([&instance], &[], &[]))
                 .unwrap()
         };
         let first = save("one", "a", "1");

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use base::error::ShownError;
 use base::shell::quote;
+use kube_objects::{Pattern, Selection};
 
 use super::Undeletion;
 use super::saved::Saved;
@@ -28,14 +29,22 @@ impl Undeletion {
             self.exported = Some(file.clone());
             // A backup remains the better source, because it has more than the selection.
             if self.origin.expires() {
-                self.request.from = Some(file.clone());
+                (self.request.from, self.window) = (Some(file.clone()), self.saved_window);
             }
         } else if self.saving.is_confirmed {
             self.request.from = Some(self.store().save(found)?);
+            self.window = self.saved_window;
         } else {
             self.unsaved = Some(found);
         }
         Ok(())
+    }
+
+    /// The selections that a saved file has whole. A filter leaves objects out.
+    pub(super) fn searches<'s>(&self, selection: &'s Selection) -> &'s [Pattern] {
+        let is_filtered =
+            self.request.selector.is_some() || self.request.all && !self.request.window.is_open();
+        if is_filtered { &[] } else { &selection.0 }
     }
 
     /// The file in which this run has saved what it found, for as long as it exists. It is none of the user's.

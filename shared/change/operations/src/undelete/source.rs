@@ -2,15 +2,16 @@
 
 //! The objects that were found in the history, in the members' files, in a backup or in a saved file.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use base::error::ShownError;
 use jiff::Timestamp;
 use kube_objects::{
-    EncryptionConfig, Object, ObjectKey, Sealing, Selection, StoredValue, Undecryptable,
+    EncryptionConfig, Object, ObjectKey, ResourceName, Sealing, Selection, StoredValue,
+    Undecryptable,
 };
-use recreation::remains::Evidence;
-use recreation::{Deletions, Filter, Objects};
+use kubernetes::objects::Kinds;
+use recreation::{Content, Filter, Instance, Moments, Window};
 
 use super::Request;
 
@@ -36,108 +37,81 @@ impl Origin {
 #[derive(Default)]
 pub(super) struct Source {
     pub origin: Origin,
-    pub objects: Objects,
-    /// With `None`, the value is damaged.
-    pub undecoded: BTreeMap<ObjectKey, Option<(Undecryptable, Sealing)>>,
-    /// The encrypted values as they were stored. They are saved in that form.
-    pub sealed: BTreeMap<ObjectKey, StoredValue>,
-    /// Only for what was found in the members' files.
-    pub evidence: BTreeMap<ObjectKey, Evidence>,
-    pub deletions: Deletions,
-    /// The objects that may have changed after they were last seen.
-    pub outdated: BTreeSet<ObjectKey>,
+    pub instances: Vec<Instance>,
     /// The UIDs of a backup's objects that still exist.
     pub living: BTreeSet<String>,
     /// When the history or the log begins.
     pub reach: Option<Timestamp>,
     /// Whether the deletion of a selected namespace or definition began before the history.
     pub is_cut: bool,
+    /// Whether it goes further back than the user has asked for, so that its deletions are only shown.
+    pub is_survey: bool,
     /// Why objects may be missing.
     pub limits: Vec<String>,
     pub notes: Vec<String>,
 }
 
 impl Source {
-    pub fn add(&mut self, stored: StoredValue, keys: &[EncryptionConfig]) {
-        let key = stored.key.clone();
-        self.remove_value(&key);
-        match decode(&stored, keys) {
-            Ok(Some(object)) => drop(self.objects.insert(key.clone(), object)),
-            problem => drop(self.undecoded.insert(key.clone(), problem.err())),
-        }
-        if Sealing::of(&stored.value).is_some() {
-            self.sealed.insert(key, stored);
-        }
+    pub fn keys(&self) -> BTreeSet<&ObjectKey> {
+        self.instances.iter().map(|it| &it.key).collect()
     }
 
-    pub fn remove_value(&mut self, key: &ObjectKey) {
-        self.objects.remove(key);
-        self.undecoded.remove(key);
-        self.sealed.remove(key);
-    }
-
-    pub fn has(&self, key: &ObjectKey) -> bool {
-        self.objects.contains_key(key) || self.undecoded.contains_key(key)
-    }
-
-    /// The objects of which only the name was found.
-    pub fn names(&self) -> impl Iterator<Item = &ObjectKey> {
-        self.evidence
-            .iter()
-            .filter(|it| *it.1 == Evidence::NameOnly)
-            .map(|it| it.0)
-    }
-
-    pub fn choose(
-        &self,
-        request: &Request,
-        selection: &Selection,
-    ) -> Result<BTreeSet<ObjectKey>, ShownError> {
-        let is_dated = self.reach.is_some() || self.deletions.values().any(|it| it.time.is_some());
-        if request.since.is_some() && !is_dated {
-            let cause = match self.origin {
-                Origin::History => {
-                    "their times come from the Leases in kube-system, which could not be read"
-                }
-                Origin::Files => {
-                    "their times come from the Leases in kube-system, and the log has none"
-                }
-                Origin::Saved | Origin::Backup => {
-                    "this file does not say when an object was deleted"
-                }
-            };
-            return Err(ShownError::failed("cannot select deletions with `--since`")
-                .caused_by(cause)
-                .with_hint("Name the objects, or select them with `-l`."));
-        }
+    pub fn moments(&self, request: &Request, selection: &Selection, kinds: &Kinds) -> Moments {
         let filter = Filter {
             selection,
             labels: request.selector.as_ref(),
-            since: request.since,
             living: &self.living,
         };
-        let mut chosen = recreation::choose(
-            &self.objects,
-            self.undecoded.keys().chain(self.names()),
-            &self.deletions,
-            &filter,
-        );
-        chosen.retain(|key| {
-            request
-                .confirmed
-                .as_ref()
-                .is_none_or(|all| all.contains(key))
-        });
-        Ok(chosen)
+        let within =
+            |window| Moments::of(&self.instances, &filter, window, &|it| kinds.has_status(it));
+        let moments = within(request.window);
+        // A run has saved only its own moment, and its list of objects is exact.
+        if request.confirmed.is_some() && !moments.is_divided {
+            return within(Window::default());
+        }
+        moments
+    }
+
+    /// Without times, a window that selects nothing would wrongly say that nothing was deleted.
+    pub fn require_times(&self) -> Result<(), ShownError> {
+        if self.reach.is_some() || self.instances.iter().any(|it| it.time().is_some()) {
+            return Ok(());
+        }
+        let cause = match self.origin {
+            Origin::History => {
+                "their times come from the Leases in kube-system, which could not be read"
+            }
+            Origin::Files => {
+                "their times come from the Leases in kube-system, and none was read from the log"
+            }
+            Origin::Saved | Origin::Backup => "this file does not say when an object was deleted",
+        };
+        Err(ShownError::failed("cannot select deletions by their time")
+            .caused_by(cause)
+            .with_hint("Omit `--since` and `--until`. Name the objects, or select them with `-l`."))
     }
 }
 
-pub(super) fn decode(
-    stored: &StoredValue,
+pub(super) fn instance_of(stored: StoredValue, keys: &[EncryptionConfig]) -> Instance {
+    let content = match decrypt(&stored.key.resource, &stored.etcd_key, &stored.value, keys) {
+        Ok(plain) => Object::parse(&plain).map_or(Content::Damaged, Content::Object),
+        Err((problem, sealing)) => Content::Undecrypted(problem, sealing),
+    };
+    let instance = Instance::new(stored.key.clone(), content);
+    Instance {
+        sealed: Sealing::of(&stored.value).map(|_| stored),
+        ..instance
+    }
+}
+
+pub(super) fn decrypt(
+    resource: &ResourceName,
+    etcd_key: &str,
+    value: &[u8],
     keys: &[EncryptionConfig],
-) -> Result<Option<Object>, (Undecryptable, Sealing)> {
-    let Some(sealing) = Sealing::of(&stored.value) else {
-        return Ok(Object::parse(&stored.value));
+) -> Result<Vec<u8>, (Undecryptable, Sealing)> {
+    let Some(sealing) = Sealing::of(value) else {
+        return Ok(value.to_vec());
     };
     let mut problem = if sealing.provider == "kms" {
         Undecryptable::Kms
@@ -145,12 +119,8 @@ pub(super) fn decode(
         Undecryptable::NoProvider
     };
     for config in keys {
-        match config.decrypt(
-            &stored.key.resource,
-            stored.etcd_key.as_bytes(),
-            &stored.value,
-        ) {
-            Ok(plain) => return Ok(Object::parse(&plain)),
+        match config.decrypt(resource, etcd_key.as_bytes(), value) {
+            Ok(plain) => return Ok(plain),
             Err(found) => problem = problem.max(found),
         }
     }

@@ -34,6 +34,8 @@ pub(super) struct OldVolume {
     pub claim: ObjectKey,
     pub name: String,
     pub state: VolumeState,
+    /// Whether its phase is Released, so that it belongs to no claim that exists.
+    pub is_released: bool,
 }
 
 /// What keeps terminating claims from going.
@@ -263,6 +265,7 @@ impl OldVolume {
             claim: key.clone(),
             name: volume.name,
             state,
+            is_released: answer.body()["status"]["phase"] == "Released",
         }))
     }
 }

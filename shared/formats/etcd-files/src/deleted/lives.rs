@@ -11,8 +11,17 @@ use serde::{Deserialize, Serialize};
 /// Names a value in the log. An entry that was never committed can have the same index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WriteId {
-    pub(super) index: u64,
+    pub index: u64,
     pub(super) digest: u64,
+}
+
+impl WriteId {
+    pub fn new(index: u64, value: &[u8]) -> Self {
+        Self {
+            index,
+            digest: crate::format::value_digest(value),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -33,6 +42,8 @@ pub(super) enum Action {
 /// The values of a key from its creation, or from the log's beginning, to its deletion.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Life<V> {
+    /// The index of the entry that created the key, or 0 if the log does not show it.
+    pub began: u64,
     pub versions: Vec<Version<V>>,
     pub end: End,
 }
@@ -87,7 +98,7 @@ pub(super) fn lives(
     // These are the requests since `named` was first named, without those that were certainly too late.
     let (mut named, mut rivals) = (0, Vec::<&Event>::new());
     // A request that names a revision from before the log can be so late that an earlier creation has succeeded.
-    let mut creations = Vec::<WriteId>::new();
+    let (mut creations, mut began) = (Vec::<WriteId>::new(), 0);
     for event in events.iter().map(Some).chain([None]) {
         if let Some(event) = event {
             match (event.compare, event.action) {
@@ -125,6 +136,7 @@ pub(super) fn lives(
                 End::Unclear
             };
             lives.push(Life {
+                began,
                 versions: std::mem::take(&mut versions),
                 end,
             });
@@ -140,6 +152,12 @@ pub(super) fn lives(
                     .chain(&creations)
                     .all(|it| it.digest == first.digest)
             };
+            if versions.is_empty() {
+                let earliest = deletion.map_or(0, |it| it.index);
+                let creation = writes.iter().find(|it| it.index > earliest);
+                let is_new = is_in_log || !lives.is_empty();
+                began = creation.filter(|_| is_new).map_or(0, |it| it.index);
+            }
             versions.push(Version {
                 revision,
                 until: event.map_or(u64::MAX, |it| it.index),
@@ -164,6 +182,7 @@ pub(super) fn lives(
     }
     if !versions.is_empty() {
         lives.push(Life {
+            began,
             versions,
             end: End::Open,
         });

@@ -189,16 +189,6 @@ impl DeletionLog {
         }
     }
 
-    /// Declares that requests from before the log can have arrived up to this entry.
-    pub fn settle_at(&mut self, index: u64) {
-        // Nothing comes before the first entry.
-        if let Some(horizon) = &mut self.horizon
-            && self.entries.as_ref().is_some_and(|it| *it.start() > 1)
-        {
-            horizon.index = horizon.index.max(index);
-        }
-    }
-
     /// Every later revision was written within the log.
     pub fn first_revision(&self) -> Option<i64> {
         self.horizon.map(|it| it.revision)
@@ -262,10 +252,7 @@ impl DeletionLog {
                     value: Some(value), ..
                 }) = Request::from(request).writes.pop()
             {
-                let id = WriteId {
-                    index: entry.index,
-                    digest: value_digest(&value),
-                };
+                let id = WriteId::new(entry.index, &value);
                 if wanted.contains(&id) {
                     visit(id, value);
                 }

@@ -8,8 +8,7 @@ use std::path::Path;
 use etcd_files::deleted::visit_copies;
 
 use super::{Copy, Value};
-use crate::object::Field;
-use crate::{DEFAULT_PREFIX, Object, ObjectKey};
+use crate::{DEFAULT_PREFIX, ObjectKey};
 
 /// The newest revisions of a key that are sent.
 const MAX_COPIES: usize = 32;
@@ -18,8 +17,8 @@ const MAX_COPIES: usize = 32;
 pub(super) struct Copies {
     pub by_key: BTreeMap<Vec<u8>, Vec<Copy>>,
     pub bytes: usize,
-    /// The API server's `--etcd-prefix`, and the UID of kube-system under it.
-    pub cluster: Option<(String, Option<String>)>,
+    /// The API server's `--etcd-prefix`, and the value of kube-system under it.
+    pub cluster: Option<(String, Value)>,
     pub failure: Option<String>,
 }
 
@@ -77,12 +76,7 @@ impl Copies {
                 .as_ref()
                 .is_none_or(|it| rank(prefix) < rank(&it.0))
         {
-            let uid = |it: Object| {
-                it.at(&[Field("metadata", 1), Field("uid", 5)])
-                    .text()
-                    .to_owned()
-            };
-            self.cluster = Some((prefix.to_owned(), Object::parse(value).map(uid)));
+            self.cluster = Some((prefix.to_owned(), Value(value.to_vec())));
         }
     }
 

@@ -4,6 +4,7 @@
 
 mod clock;
 mod copies;
+mod sealed;
 mod search;
 
 use std::collections::BTreeMap;
@@ -41,6 +42,10 @@ pub struct Remains {
     pub times: BTreeMap<u64, i64>,
     /// Why objects may be missing.
     pub limits: Vec<String>,
+    /// The namespace kube-system, if it is encrypted. No key reaches a node, so [`Remains::unseal`] reads it.
+    pub sealed_cluster: Option<(String, Value)>,
+    /// If Leases are encrypted, the renewals that date the traces. Each has its index and its key in etcd.
+    pub sealed_renewals: Vec<(u64, String, Value)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -11,17 +11,17 @@ use etcd_files::deleted::{DeletionLog, End, Life, Version, WriteId};
 
 use super::clock::Clock;
 use super::copies::Copies;
+use super::sealed::{Renewals, uid_in};
 use super::{Reach, Remains, Search, Trace, Value};
 use crate::object::Field;
-use crate::{DEFAULT_PREFIX, Extract, Object, ObjectKey, Pattern, ResourceName, Selection};
+use crate::{
+    DEFAULT_PREFIX, Extract, Object, ObjectKey, Pattern, ResourceName, Sealing, Selection,
+};
 
 type Failure = Box<dyn Error + Send + Sync>;
 
 /// A wide selection also matches what still exists. Its pages are read again once the deleted keys are known.
 const MAX_EARLY_BYTES: usize = 48 << 20;
-/// An API server gives a request up after this time.
-const REQUEST_SECONDS: i64 = 60;
-const MAX_LIVES: usize = 4;
 /// The last versions of an object reach back to before its deletion began. A namespace can take many.
 const MAX_VERSIONS: usize = 16;
 const MAX_CONTAINER_VERSIONS: usize = 256;
@@ -45,12 +45,20 @@ impl Remains {
                 let mut copies =
                     Copies::read(database, MAX_EARLY_BYTES, |key, _| selection.may_match(key));
                 let prefix = remains.note_database(&mut copies);
-                let (log, clock) = remains.read_log(database, &segments, &prefix, |key| {
-                    ObjectKey::parse(&prefix, key)
-                        .is_some_and(|it| !it.resource.is_transient() || selection.matches(&it))
-                })?;
-                let candidates = candidates(&log, &clock, &prefix, &copies, (selection, *since));
-                remains.add_traces(&segments, &clock, candidates)?;
+                let (log, clock, renewals) =
+                    remains.read_log(database, &segments, &prefix, |key| {
+                        ObjectKey::parse(&prefix, key)
+                            .is_some_and(|it| !it.resource.is_transient() || selection.matches(&it))
+                    })?;
+                let (pace, since) = match renewals.is_sealed {
+                    true => (&renewals.rough, None),
+                    false => (&clock, *since),
+                };
+                let candidates = candidates(&log, pace, &prefix, &copies, (selection, since));
+                remains.add_traces(&segments, &renewals, candidates)?;
+                if !renewals.is_sealed {
+                    remains.date(&clock);
+                }
 
                 let is_whole = copies.bytes <= MAX_EARLY_BYTES;
                 let mut unread = BTreeMap::new();
@@ -74,7 +82,9 @@ impl Remains {
             }
             Search::Copies(keys) => remains.add_copies(database, keys)?,
             Search::Reach => {
-                drop(remains.read_log(database, &segments, DEFAULT_PREFIX, |_| false)?)
+                let (_, clock, _) =
+                    remains.read_log(database, &segments, DEFAULT_PREFIX, |_| false)?;
+                remains.date(&clock);
             }
         }
         Ok(remains)
@@ -85,9 +95,15 @@ impl Remains {
         let failure = copies.failure.take();
         self.limits
             .extend(failure.filter(|it| !self.limits.contains(it)));
-        let (prefix, uid) = copies.cluster.take().unzip();
-        self.cluster = uid.flatten();
-        prefix.unwrap_or_else(|| DEFAULT_PREFIX.to_owned())
+        let Some((prefix, value)) = copies.cluster.take() else {
+            return DEFAULT_PREFIX.to_owned();
+        };
+        if Sealing::of(&value.0).is_some() {
+            self.sealed_cluster = Some((format!("{prefix}/namespaces/kube-system"), value));
+        } else {
+            self.cluster = uid_in(&value.0);
+        }
+        prefix
     }
 
     fn read_log(
@@ -96,45 +112,41 @@ impl Remains {
         segments: &[PathBuf],
         prefix: &str,
         is_tracked: impl Fn(&[u8]) -> bool,
-    ) -> Result<(DeletionLog, Clock), Failure> {
+    ) -> Result<(DeletionLog, Clock, Renewals), Failure> {
         let (mut clock, leases) = (Clock::default(), format!("{prefix}/leases/kube-system/"));
-        let mut log = DeletionLog::read(database, segments, is_tracked, |index, key, value| {
+        let mut renewals = Renewals::default();
+        let log = DeletionLog::read(database, segments, is_tracked, |index, key, value| {
             if key.starts_with(leases.as_bytes()) {
                 clock.see_lease(index, value);
+                renewals.see(index, key, value);
             }
         })?;
         self.log = log.entries.as_ref().map(|entries| Reach {
             first_index: *entries.start(),
             last_index: *entries.end(),
             revision: log.first_revision(),
-            time: clock.after(*entries.start()),
+            time: None,
         });
-        if let Some(index) = self
-            .log
-            .and_then(|it| clock.index_after(it.first_index, REQUEST_SECONDS))
-        {
-            log.settle_at(index);
-        }
         if log.follows_gap {
             self.limits
                 .push("the log has a gap, and only the entries after it were searched".to_owned());
         }
-        Ok((log, clock))
+        Ok((log, clock, renewals))
     }
 
     fn add_traces(
         &mut self,
         segments: &[PathBuf],
-        clock: &Clock,
+        renewals: &Renewals,
         candidates: BTreeMap<Vec<u8>, Candidate>,
     ) -> Result<(), Failure> {
         let versions = candidates
             .values()
             .flat_map(|it| &it.lives)
             .flat_map(|it| &it.versions);
-        let wanted = BTreeSet::from_iter(versions.clone().filter_map(|it| it.value));
-        self.times
-            .extend(versions.filter_map(|it| Some((it.until, clock.at(it.until)?))));
+        let mut wanted = BTreeSet::from_iter(versions.clone().filter_map(|it| it.value));
+        let renewals = renewals.around(versions.map(|it| it.until));
+        wanted.extend(renewals.keys());
         let (mut values, mut bytes) = (BTreeMap::new(), 0);
         DeletionLog::visit_values(segments, &wanted, |id, value| {
             bytes += value.len();
@@ -145,15 +157,26 @@ impl Remains {
         if bytes > Extract::MAX_BYTES {
             return Err(Extract::too_large().into());
         }
+        for (id, key) in renewals {
+            let value = values.get(&id).cloned();
+            self.sealed_renewals
+                .extend(value.map(|it| (id.index, key, it)));
+        }
         for (etcd_key, candidate) in candidates {
             let mut lives = Vec::new();
-            for Life { versions, end } in candidate.lives {
+            for Life {
+                began,
+                versions,
+                end,
+            } in candidate.lives
+            {
                 let versions = versions.into_iter().map(|it| Version {
                     revision: it.revision,
                     until: it.until,
                     value: it.value.and_then(|id| values.remove(&id)),
                 });
                 lives.push(Life {
+                    began,
                     versions: versions.collect(),
                     end,
                 });
@@ -240,7 +263,6 @@ fn candidates(
             lives.retain(|it| it.end != End::Open);
             max_versions = MAX_VERSIONS;
         }
-        lives.drain(..lives.len().saturating_sub(MAX_LIVES));
         for life in &mut lives {
             life.versions
                 .drain(..life.versions.len().saturating_sub(max_versions));
@@ -258,16 +280,17 @@ fn candidates(
         })
     };
     let is_dated = clock.at(0).is_some();
-    let (near, moment) = (
-        if is_dated { NEAR_SECONDS } else { NEAR_ENTRIES },
-        |it: &Candidate| {
-            let deleted = it.lives.iter().rfind(|it| it.end != End::Open);
-            let index = deleted
-                .and_then(|it| it.versions.last())
-                .map_or(0, |it| it.until);
-            clock.at(index).unwrap_or(index.cast_signed())
-        },
-    );
+    let near = if is_dated { NEAR_SECONDS } else { NEAR_ENTRIES };
+    let moments_of = |candidate: &Candidate| {
+        let deleted = candidate.lives.iter().filter(|it| it.end != End::Open);
+        let mut indexes = Vec::from_iter(deleted.filter_map(|it| Some(it.versions.last()?.until)));
+        indexes.extend(indexes.is_empty().then_some(0));
+        Vec::from_iter(
+            indexes
+                .into_iter()
+                .map(|it| clock.at(it).unwrap_or(it.cast_signed())),
+        )
+    };
 
     let deleted = log.deleted_keys(copies.by_key.keys().map(Vec::as_slice));
     let mut found = BTreeMap::new();
@@ -278,25 +301,24 @@ fn candidates(
         .filter(|it| selection.may_match(it))
         .filter_map(|it| candidate(it))
     {
-        if it.is_selected
-            && since.is_none_or(|since| !is_dated || moment(&it) >= since - NEAR_SECONDS)
-        {
-            all_moments.insert(moment(&it));
+        let mut moments = moments_of(&it);
+        moments.retain(|it| since.is_none_or(|since| !is_dated || *it >= since - NEAR_SECONDS));
+        if it.is_selected && !moments.is_empty() {
+            all_moments.extend(moments.iter().copied());
             if it.key.resource.as_str() != ResourceName::NAMESPACES {
                 owners
                     .entry(it.key.namespace.clone())
                     .or_default()
-                    .insert(moment(&it));
+                    .extend(moments);
             }
             found.insert(name, it);
         }
     }
     for (name, it) in deleted.iter().filter_map(|it| candidate(it)) {
+        let own = moments_of(&it);
         let is_near = |moments: &BTreeSet<i64>| {
-            moments
-                .range(moment(&it) - near..=moment(&it) + near)
-                .next()
-                .is_some()
+            own.iter()
+                .any(|it| moments.range(it - near..=it + near).next().is_some())
         };
         let is_related = match &it.key.namespace {
             None => is_near(&all_moments),
