@@ -9,7 +9,7 @@ use std::time::Duration;
 use etcd_api::{Compare, CompareOp, Dialer, Endpoint, EtcdClient, GetOptions, Txn, TxnOp};
 use etcd_files::contents::Location;
 use futures_util::future::join_all;
-use kube_objects::remains::{Remains, Search, Trace};
+use kube_objects::remains::{End, Remains, Search, Trace};
 use kube_objects::{Object, Pattern, Selection};
 use lab::PATIENCE;
 use lab::loopback::EtcdProcesses;
@@ -257,8 +257,23 @@ fn check(cluster: &EtcdProcesses, member: usize, lanes: &[Lane]) -> (BTreeMap<St
     let mut counts = BTreeMap::new();
     let mut count = |name: String| *counts.entry(name).or_default() += 1;
     for (key, record) in lanes.iter().flat_map(|it| &it.records) {
-        let found = by_key.remove(key).unwrap_or_default();
-        // The log has the latest deletions. One that it cannot tell from a failed request may be missing or extra.
+        let mut found = by_key.remove(key).unwrap_or_default();
+        // Unlike an API server, a lane does not repeat a deletion that has failed. `undelete` sees that the object exists.
+        let living = &record.stored[record.deletions.last().copied().unwrap_or(0)..];
+        found.pop_if(|last| {
+            let revision = last
+                .trace
+                .lives
+                .last()
+                .unwrap()
+                .versions
+                .last()
+                .unwrap()
+                .revision;
+            living.iter().any(|it| Some(it.0) == revision)
+                && last.trace.lives.last().unwrap().end != End::Open
+        });
+        // The log has the latest deletions.
         let mut open = &record.deletions[..];
         for (number, deletion) in found.iter().rev().enumerate() {
             let is_its = |it: &(i64, Vec<u8>)| deletion.value == Some(&it.1);

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use crate::shop::{self, object};
 use crate::site::{IMAGE, Site};
-use crate::undelete::{follow, undelete};
+use crate::undelete::{compact, follow, undelete};
 
 #[test]
 fn applications_work_again() {
@@ -73,6 +73,8 @@ fn helm_upgrades_what_returns(site: &Site) {
     undelete(site, "namespace/web --yes", 0, &[]);
     upgrade(&["A", "B", "C"]);
 
+    // The earlier deletions would cause a question.
+    compact(site);
     site.user
         .expect("helm uninstall web -n web --wait --keep-history", 0, &[]);
     follow(
@@ -220,29 +222,21 @@ fn a_namespace_was_created_again(site: &Site) {
     site.save_backup(&site.user.file("again.db"));
     site.kubectl("delete namespace again");
     create(2);
-    let differences = [
-        "differs: configmaps/other in again, namespaces/again, serviceaccounts/default in again",
-        "is equal: configmaps (1)",
+    let taken = [
+        "configmaps/other in again, namespaces/again, serviceaccounts/default in again exist again, but differ",
     ];
-    undelete(
-        site,
-        "namespace/again --from again.db --yes",
-        0,
-        &differences,
-    );
-    follow(
-        site,
-        &undelete(site, "namespace/again --yes", 0, &differences),
-    );
+    undelete(site, "namespace/again --from again.db --yes", 3, &taken);
+    let refusal = undelete(site, "namespace/again --yes", 3, &taken);
+    let value = || site.kubectl("get configmap other -n again -o=jsonpath={.data.a}");
+    assert_eq!(value(), "2");
+    follow(site, &refusal);
     assert_contains(
         &site.kubectl("get namespace again --show-labels"),
         "restricted",
     );
     assert_contains(&site.kubectl("get sa default -n again -ojson"), "registry");
-    assert_eq!(
-        site.kubectl("get configmap other -n again -o=jsonpath={.data.a}"),
-        "2"
-    );
+    assert_eq!(value(), "1");
+    undelete(site, "namespace/again --yes", 0, &["create nothing"]);
 }
 
 fn a_broken_definition_stops_only_its_own_objects(site: &Site) {
@@ -261,6 +255,7 @@ fn a_broken_definition_stops_only_its_own_objects(site: &Site) {
         "run held -n web --image={IMAGE} --overrides={}",
         json!({"metadata": {"finalizers": ["example.com/hold"]}})
     ));
+    compact(site);
     site.kubectl("delete namespace web --wait=false");
     site.kubectl("create secret generic lost -n shop --from-literal=key=s3cret");
     site.kubectl("delete secret lost -n shop");

@@ -122,7 +122,7 @@ fn a_namespace_returns_without_a_backup() {
         site,
         "--all -n shop --ssh n1 --dry-run",
         3,
-        &["etcd's history"],
+        &["older than etcd's history", "unwanted"],
     );
     undelete(
         site,
@@ -158,12 +158,14 @@ fn a_namespace_returns_without_a_backup() {
 
     set(site, "settings", "edited-again");
     site.kubectl("delete configmap/settings -n shop");
-    undelete(
+    let question = undelete(
         site,
-        "cm/settings -n shop --from backup.db --ssh n1 --yes",
-        0,
-        &[],
+        "cm/settings -n shop --from backup.db --ssh n1",
+        3,
+        &["several-deletions"],
     );
+    let latest = printed_commands(&question).last().unwrap();
+    site.user.expect(&format!("{latest} --yes"), 0, &[]);
     assert_eq!(setting(site, "settings"), "edited-again");
 
     take_scheduled_backup(site);

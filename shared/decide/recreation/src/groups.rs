@@ -51,7 +51,8 @@ pub fn groups(instances: &[&Instance], outer: Window) -> Vec<Group> {
         for (number, members) in chunks.iter().enumerate() {
             let (time, mut window) = (members[0].time(), outer);
             if number > 0 || outer.since.is_none() {
-                window.since = time;
+                // The estimate can be later than the creation that ends the moment.
+                window.since = time.map(|it| it.min(outer.until.unwrap_or(it)));
             }
             if number + 1 < chunks.len() {
                 let last = members.last().and_then(|it| it.time());

@@ -208,7 +208,7 @@ impl Undeletion {
             Presence::read_all(&self.api, &self.kinds, others)
         )?;
         others.retain(|_, it| it.uid().is_none());
-        self.nearby.retain(|it| others.remove(it).is_some());
+        let returned = Vec::from_iter(self.nearby.extract_if(.., |it| others.remove(it).is_none()));
         for (_, keys) in &mut self.other_moments {
             keys.retain(|it| others.remove(it).is_some());
         }
@@ -237,6 +237,7 @@ impl Undeletion {
         )
         .await?;
         self.plan = plan;
+        self.plan.settled.extend(returned);
         for (key, patch) in &self.plan.patches {
             self.patches
                 .insert(key.clone(), self.store().save_input("patch-", patch)?);

@@ -48,7 +48,7 @@ impl Undeletion {
         // The history can expire while the user decides.
         if source.origin.expires() && !source.is_survey || self.saving.file.is_some() {
             let is_needed = |it: &&Instance| {
-                it.key.namespace.is_none()
+                it.key.namespace.is_none() && !is_left_out(it)
                     || moments
                         .all
                         .iter()

@@ -19,11 +19,11 @@ use super::next_steps::Advice;
 use super::ownership::UNFINISHED;
 use super::plan::Likeness;
 use super::presence::{Presence, Presences};
-use super::saved::Saved;
 use super::source::Origin;
 use super::taken::TAKEN;
 
 const DIFFERS: &str = "exists again, but differs";
+const MANAGED: &str = "left to controllers";
 const SHOWN_NAMES: usize = 3;
 /// Nobody reads a longer table before a run that is already confirmed.
 const MAX_UNREAD_ROWS: usize = 4;
@@ -105,11 +105,14 @@ impl Undeletion {
                 cautions.entry(caution).or_default().push(key);
             }
         }
-        notes.extend(
-            cautions
-                .into_iter()
-                .map(|(caution, keys)| format!("{caution}: {}.", some_of(keys))),
-        );
+        for (caution, keys) in cautions {
+            let subject = if keys.len() > SHOWN_NAMES {
+                counts(keys)
+            } else {
+                some_of(keys)
+            };
+            notes.push(format!("{caution}: {subject}."));
+        }
         notes
     }
 
@@ -212,7 +215,7 @@ impl Undeletion {
                 "known only by name",
                 some_of(self.with_evidence(Evidence::NameOnly)),
             ),
-            ("left to controllers", counts(omitted(Omission::Managed))),
+            (MANAGED, counts(omitted(Omission::Managed))),
             ("left out as finished", some_of(omitted(Omission::Finished))),
             (
                 "left out, as it would act again",
@@ -313,7 +316,7 @@ impl Undeletion {
         );
         // The report says the rest at once.
         if has_report && is_confirmed {
-            facts.retain(|it| !["not returned", DIFFERS].contains(&it.0));
+            facts.retain(|it| !["not returned", DIFFERS, MANAGED].contains(&it.0));
         } else {
             notes.extend(self.source_notes());
             for advice in self.remaining_work() {
@@ -324,7 +327,12 @@ impl Undeletion {
                     advice.to_string()
                 });
             }
-            notes.extend(self.saving_note());
+            let is_whole =
+                !has_report && self.plan.volumes.is_empty() && self.differing().is_none();
+            notes.extend(
+                self.saving_note()
+                    .filter(|_| !is_whole || self.exported.is_some()),
+            );
         }
         let title = match (create.len(), self.plan.finish.len()) {
             _ if !self.refusals.is_empty() => String::new(),
@@ -387,20 +395,7 @@ impl Undeletion {
                 [again],
             ));
         }
-        let file = self
-            .request
-            .from
-            .iter()
-            .filter(|_| self.origin != Origin::Backup);
-        for file in BTreeSet::from_iter(file.chain(&self.exported)) {
-            if let Ok(Some(saved)) = Saved::read(file) {
-                let (names, file) = (some_of(saved.keys()), file.display());
-                next.push(Advice::new(
-                    format!("When you no longer need its copy of {names}, delete {file}"),
-                    [],
-                ));
-            }
-        }
+        next.extend(self.file_advice());
         let list = (1..)
             .zip(&next)
             .map(|(number, it)| format!("\n{number}. {it}"));

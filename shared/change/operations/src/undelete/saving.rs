@@ -3,14 +3,19 @@
 //! Decides when the objects that were found reach the disk. The API server has decrypted them, so that
 //! happens only after the user has confirmed the run or has named a file.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use base::error::ShownError;
 use base::shell::quote;
 use kube_objects::{Pattern, Selection};
+use recreation::Omission;
 
 use super::Undeletion;
+use super::next_steps::Advice;
+use super::report::some_of;
 use super::saved::Saved;
+use super::source::Origin;
 
 /// What the user has agreed to.
 #[derive(Clone, Debug, Default)]
@@ -63,6 +68,45 @@ impl Undeletion {
             self.command(&self.again()),
             quote(&file.to_string_lossy())
         )
+    }
+
+    /// Names the files that outlast the run. One that it shares counts only if it keeps an object of this search.
+    pub(super) fn file_advice(&self) -> Vec<Advice> {
+        let plan = &self.plan;
+        let from = self
+            .request
+            .from
+            .iter()
+            .filter(|_| self.origin != Origin::Backup);
+        let mut advice = Vec::new();
+        for file in BTreeSet::from_iter(from.chain(&self.exported)) {
+            let Ok(Some(saved)) = Saved::read(file) else {
+                continue;
+            };
+            let mut kept = saved.keys();
+            if Some(file) == self.saved() {
+                let chosen = self.request.confirmed.as_ref();
+                kept.retain(|it| {
+                    self.nearby.contains(it) || chosen.is_some_and(|all| all.contains(it))
+                });
+                if kept.is_empty() {
+                    continue;
+                }
+            }
+            kept.retain(|it| {
+                let is_back = self.created.contains_key(it)
+                    || plan.existing.contains(it) && !plan.taken.contains_key(it);
+                !is_back && plan.omitted.get(it) != Some(&Omission::Managed)
+            });
+            let rest = (!kept.is_empty()).then(|| format!(", or its copy of {}", some_of(kept)));
+            let text = format!(
+                "Delete this file once you no longer need it{}: {}",
+                rest.unwrap_or_default(),
+                file.display()
+            );
+            advice.push(Advice::new(text, []));
+        }
+        advice
     }
 
     pub(super) fn saving_note(&self) -> Option<String> {

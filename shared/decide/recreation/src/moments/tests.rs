@@ -150,16 +150,22 @@ fn the_window_of_a_moment_that_has_expired_selects_no_later_one() {
 
 #[test]
 fn the_window_of_a_group_selects_only_that_group() {
-    let all = play("+a=1 +b=1 +c=1 +d=1 -a . -b -c . -d +d=2 -d", 1);
+    let all = play("+a=1 +b=1 +c=1 +d=1 -a . -b -c . -d +d=2 -d +d=3 -d", 9);
     let mut names = Vec::new();
     for moment in &select(&all, None, Window::default()).all {
         let members = Vec::from_iter(moment.members.values().map(|it| &all[*it]));
         for group in groups(&members, moment.window) {
+            assert!(
+                group
+                    .window
+                    .until
+                    .is_none_or(|it| group.window.since <= Some(it))
+            );
             let moments = select(&all, None, group.window).all;
             names.extend(moments.iter().map(|it| describe(&all, it)));
         }
     }
-    assert_eq!(names, ["a1", "b1 c1", "d1", "d2"]);
+    assert_eq!(names, ["a1", "b1 c1", "d1", "d2", "d3"]);
 }
 
 #[test]
