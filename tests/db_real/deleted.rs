@@ -218,7 +218,7 @@ fn check_moments(found: &[Resolved<'_>]) {
             labels: None,
             living: &BTreeSet::new(),
         };
-        let within = |window| Moments::of(&all, &filter, window, &|_| false);
+        let within = |window| Moments::of(&all, &filter, window, &|_| Some(false));
         let moments = within(Window::default());
         assert_eq!(moments.obvious().is_none(), all.len() > 1, "{key}");
         for (number, moment) in moments.all.iter().enumerate() {

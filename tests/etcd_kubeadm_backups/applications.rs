@@ -142,6 +142,7 @@ fn an_operator_finds_its_old_data(site: &Site) {
             "undeleted 4 objects",
         ),
     ] {
+        compact(site);
         site.kubectl(&format!("delete {deletion}"));
         site.wait_for(
             "get secret/owned pvc/owned -n shop --ignore-not-found",
@@ -183,6 +184,7 @@ fn what_goes_after_the_search_returns_too(site: &Site) {
 /// The late Secret stands for one that the garbage collector had not reached when the definition went.
 fn a_definition_waits_for_what_its_return_would_destroy(site: &Site) {
     let uid = site.kubectl("get widget/big -n shop -o=jsonpath={.metadata.uid}");
+    compact(site);
     site.kubectl("delete crd/widgets.example.com");
     site.wait_for(
         "get secret/owned pvc/owned -n shop --ignore-not-found",

@@ -13,34 +13,44 @@ use crate::shop::{self, object};
 use crate::site::{KEY, Site};
 use crate::undelete::{follow, undelete};
 
-#[test]
-fn the_original_returns() {
+fn site(name: &str) -> Site {
     let helm = lab::setup::conda_packages(&["kubernetes-helm==4.2.0"]).unwrap();
-    let mut site = Site::up("moments", 1, None);
+    let mut site = Site::up(name, 1, None);
     site.user = site.user.path_first(&helm.join("bin"));
-    let site = &site;
     // Without a key, a node can read neither a namespace nor a Lease.
     site.encrypt_with(&[("*.*", "aesgcm")], KEY);
     site.kubectl("create namespace shop");
+    site
+}
+
+/// These let time pass, and return the flags that are then needed.
+type Wait = fn(&Site) -> &'static str;
+const AT_ONCE: Wait = |_| "";
+const LATE: Wait = |site| {
+    forget(site);
+    "--ssh n1"
+};
+
+#[test]
+fn the_original_returns() {
+    let site = &site("moments");
     write_chart(site);
-    a_reinstalled_chart(site, "early", || "");
-    a_reinstalled_chart(site, "late", || {
-        forget(site);
-        "--ssh n1"
-    });
+    for (name, wait) in [("early", AT_ONCE), ("late", LATE)] {
+        a_reinstalled_chart(site, name, wait);
+        a_regenerated_secret(site, name, wait);
+    }
     a_chart_that_is_installed_again_is_not_mixed(site);
-    a_regenerated_secret(site, "early", || "");
-    a_regenerated_secret(site, "late", || {
-        forget(site);
-        "--ssh n1"
-    });
     an_earlier_deletion_is_only_in_the_files(site);
-    a_manifest_returns(site, || "");
-    a_manifest_returns(site, || {
-        forget(site);
-        "--ssh n1"
-    });
+}
+
+#[test]
+fn a_whole_application_returns() {
+    let site = &site("manifests");
     five_claims_fit_one_screen(site);
+    a_definition_was_installed_again(site);
+    for wait in [AT_ONCE, LATE] {
+        a_manifest_returns(site, wait);
+    }
 }
 
 fn write_chart(site: &Site) {
@@ -96,10 +106,10 @@ fn assert_is_first_installation(site: &Site, namespace: &str, original: &str) {
     helm(site, namespace, "upgrade web ./web --set round=third");
 }
 
-fn a_reinstalled_chart(site: &Site, namespace: &str, wait: impl Fn() -> &'static str) {
+fn a_reinstalled_chart(site: &Site, namespace: &str, wait: Wait) {
     let original = reinstall(site, namespace);
     helm(site, namespace, "uninstall web --wait");
-    let arguments = format!("--all -n {namespace} {}", wait());
+    let arguments = format!("--all -n {namespace} {}", wait(site));
     let question = undelete(site, &arguments, 3, &["several-deletions"]);
     let commands = Vec::from_iter(printed_commands(&question));
     // The upgrades have removed nothing, so each uninstallation is one deletion.
@@ -123,7 +133,7 @@ fn a_chart_that_is_installed_again_is_not_mixed(site: &Site) {
 }
 
 /// The stand-in for an operator runs all the time, so a deleted Secret is back before any search has ended.
-fn a_regenerated_secret(site: &Site, name: &str, wait: impl Fn() -> &'static str) {
+fn a_regenerated_secret(site: &Site, name: &str, wait: Wait) {
     let create = |value: &str| {
         let line = format!("create secret generic {name} -n shop --from-literal=key={value}");
         site.lab.kubectl_with(line.split(' ')).attempt()
@@ -137,7 +147,7 @@ fn a_regenerated_secret(site: &Site, name: &str, wait: impl Fn() -> &'static str
     site.kubectl(&format!("delete secret {name} -n shop"));
     create("regenerated").unwrap();
     let (arguments, is_done) = (
-        format!("secret/{name} -n shop {}", wait()),
+        format!("secret/{name} -n shop {}", wait(site)),
         AtomicBool::new(false),
     );
     std::thread::scope(|scope| {
@@ -200,7 +210,7 @@ fn an_earlier_deletion_is_only_in_the_files(site: &Site) {
     );
 }
 
-fn a_manifest_returns(site: &Site, wait: impl Fn() -> &'static str) {
+fn a_manifest_returns(site: &Site, wait: Wait) {
     let name = format!("pools{}", fastrand::u16(..));
     let schema = json!({"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}});
     let versions = json!([{"name": "v1", "served": true, "storage": true, "schema": schema}]);
@@ -237,7 +247,7 @@ fn a_manifest_returns(site: &Site, wait: impl Fn() -> &'static str) {
 
     undelete(
         site,
-        &format!("-f {name} --yes {}", wait()),
+        &format!("-f {name} --yes {}", wait(site)),
         0,
         &["none was rejected"],
     );
@@ -254,10 +264,62 @@ fn a_manifest_returns(site: &Site, wait: impl Fn() -> &'static str) {
     );
 }
 
+fn a_definition_was_installed_again(site: &Site) {
+    let size = || site.kubectl("get widget big -n shop -o=jsonpath={.spec.size}");
+    let delete = || {
+        site.kubectl("delete crd/widgets.example.com");
+        site.kubectl("delete secret/owned -n shop --ignore-not-found");
+    };
+    for number in 1..=2 {
+        shop::define_widgets(site);
+        site.kubectl(&format!(
+            r#"patch widget big -n shop --type=merge -p={{"spec":{{"size":{number}}}}}"#
+        ));
+        delete();
+    }
+    let question = undelete(
+        site,
+        "crd/widgets.example.com",
+        3,
+        &["resources may differ"],
+    );
+    let first = printed_commands(&question).next().unwrap();
+    site.user.expect(&format!("{first} --yes"), 0, &[]);
+    assert_eq!(size(), "1");
+    // The files have a definition in another version than the server.
+    crate::undelete::compact(site);
+    site.user
+        .expect(&format!("{first} --ssh n1"), 0, &["create nothing"]);
+
+    // `kubectl replace` cannot drop the version of the new definition.
+    let mut definition: Value = site
+        .kubectl("get crd/widgets.example.com -ojson")
+        .parse()
+        .unwrap();
+    delete();
+    definition["spec"]["versions"][0]["name"] = "v2".into();
+    site.create(&[object(
+        "apiextensions.k8s.io/v1",
+        "CustomResourceDefinition",
+        "widgets.example.com",
+        json!({"spec": definition["spec"]}),
+    )]);
+    follow(
+        site,
+        &undelete(
+            site,
+            "crd/widgets.example.com --yes",
+            3,
+            &["name-taken", "present resources"],
+        ),
+    );
+    site.wait_for(
+        "get widgets.v1.example.com big -n shop -o=jsonpath={.spec.size}",
+        |it| it == "1",
+    );
+}
+
 fn five_claims_fit_one_screen(site: &Site) {
-    site.kubectl("delete namespace shop");
-    forget(site);
-    site.kubectl("create namespace shop");
     let (size, modes) = (json!({"storage": "1Gi"}), json!(["ReadWriteOnce"]));
     for number in 0..5 {
         let (volume, name) = (

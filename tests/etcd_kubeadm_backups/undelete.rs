@@ -157,6 +157,7 @@ fn obstacles() {
         &["4 objects", "new cluster IP", "new node port"],
     );
     assert_contains(&site.kubectl("get widgets -n shop"), "9007199254740993");
+    compact(site);
     site.kubectl("delete crd/widgets.example.com");
     // The garbage collector learns of a new kind only within 30 seconds.
     site.kubectl("delete secret/owned -n shop --ignore-not-found");

@@ -32,6 +32,7 @@ pub(crate) fn upgrade(object: &mut Object) {
         return;
     };
     spec.remove("version");
+    spec.retain(|name, it| name != "preserveUnknownFields" || *it == true);
     let shared = SHARED.map(|(old, new)| spec.remove(old).map(|value| (new.to_owned(), value)));
     for version in objects_in(spec, "versions") {
         version.extend(shared.iter().flatten().cloned());

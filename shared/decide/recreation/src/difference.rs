@@ -68,10 +68,20 @@ pub fn replacement(key: &ObjectKey, old: &Object, mut present: Value) -> Option<
             present["data"] = Value::from_iter(root.entries(Field("data", 2)));
             present["binaryData"] = root.encoded_entries(Field("binaryData", 3));
         }
-        ResourceName::DEFINITIONS => match &old {
-            Object::Json(value) => present[SPEC.0] = value[SPEC.0].clone(),
-            Object::Protobuf(_) => return None,
-        },
+        ResourceName::DEFINITIONS => {
+            let Object::Json(old) = &old else { return None };
+            // The server keeps each version in which it may have stored a resource.
+            let versions = old[SPEC.0]["versions"].as_array()?;
+            let stored = present[STATUS.0]["storedVersions"].as_array()?;
+            if !stored
+                .iter()
+                .all(|name| versions.iter().any(|it| it["name"] == *name))
+                || old[SPEC.0]["scope"] != present[SPEC.0]["scope"]
+            {
+                return None;
+            }
+            present[SPEC.0] = old[SPEC.0].clone();
+        }
         _ => return None,
     }
     let immutable = Field("immutable", if present["kind"] == "Secret" { 5 } else { 4 });

@@ -20,6 +20,8 @@ pub struct Group {
     pub namespace: Option<String>,
     /// When its first object was deleted.
     pub time: Option<Timestamp>,
+    /// When its last one was.
+    pub end: Option<Timestamp>,
     pub keys: Vec<ObjectKey>,
     /// Selects the group within its namespace.
     pub window: Window,
@@ -54,9 +56,9 @@ pub fn groups(instances: &[&Instance], outer: Window) -> Vec<Group> {
                 // The estimate can be later than the creation that ends the moment.
                 window.since = time.map(|it| it.min(outer.until.unwrap_or(it)));
             }
+            let end = members.last().and_then(|it| it.time());
             if number + 1 < chunks.len() {
-                let last = members.last().and_then(|it| it.time());
-                window.until = last.map(|it| plus_seconds(it, 1));
+                window.until = end.map(|it| plus_seconds(it, 1));
             }
             let mut keys = Vec::from_iter(members.iter().map(|it| it.key.clone()));
             keys.sort();
@@ -64,6 +66,7 @@ pub fn groups(instances: &[&Instance], outer: Window) -> Vec<Group> {
                 groups.push(Group {
                     namespace: namespace.cloned(),
                     time,
+                    end,
                     keys,
                     window,
                 });

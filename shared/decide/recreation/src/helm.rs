@@ -31,6 +31,11 @@ pub fn release_of(object: &Object) -> Option<Release> {
     })
 }
 
+/// Whether `helm uninstall` leaves it.
+pub fn is_kept(object: &Object) -> bool {
+    entry(object, ANNOTATIONS, "helm.sh/resource-policy") == Some("keep")
+}
+
 /// `None` unless it records a version of a release.
 pub fn status_of(object: &Object) -> Option<&str> {
     entry(object, LABELS, "status").filter(|_| entry(object, LABELS, "owner") == Some("helm"))

@@ -43,7 +43,7 @@ pub struct Moments {
     pub all: Vec<Moment>,
     /// Whether the selection has several, within the window or not.
     pub is_divided: bool,
-    /// The names that have different contents in two of them.
+    /// The names whose contents in two of them are not known to be equal.
     pub contested: BTreeSet<ObjectKey>,
     /// The names that some program deletes again and again. Each stands for its last deletion.
     pub frequent: BTreeSet<ObjectKey>,
@@ -78,12 +78,12 @@ pub(crate) fn plus_seconds(time: Timestamp, seconds: i64) -> Timestamp {
 }
 
 impl Moments {
-    /// `has_status` says whether the objects of a resource have a status.
+    /// `has_status` says whether the objects of a resource have a status, or gives `None` if the server lacks it.
     pub fn of(
         all: &[Instance],
         filter: &Filter<'_>,
         window: Window,
-        has_status: &dyn Fn(&ResourceName) -> bool,
+        has_status: &dyn Fn(&ResourceName) -> Option<bool>,
     ) -> Self {
         let relations = Relations::new(all);
         let named = BTreeSet::from_iter(filter.selection.named());
@@ -150,9 +150,15 @@ impl Moments {
             relations.add_dependents(&mut moment.members, filter);
             for (key, &index) in moment.members.iter().filter(|it| !ignored.contains(it.0)) {
                 let earlier = *seen.entry(key.clone()).or_insert(index);
+                // Only a custom resource can be unknown, and JSON names its fields.
+                let with_status = has_status(&key.resource).unwrap_or(true);
+                let has_unread_resources = key.resource.as_str() == ResourceName::DEFINITIONS
+                    && all[index].evidence.is_none()
+                    && has_status(&ResourceName::new(&key.name, "")).is_none();
                 let is_equal = earlier == index
-                    || (all[earlier].object().zip(all[index].object()))
-                        .is_some_and(|(a, b)| !differs(key, a, b, has_status(&key.resource)));
+                    || !has_unread_resources
+                        && (all[earlier].object().zip(all[index].object()))
+                            .is_some_and(|(a, b)| !differs(key, a, b, with_status));
                 if !is_equal {
                     contested.insert(key.clone());
                 }

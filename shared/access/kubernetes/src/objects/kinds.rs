@@ -133,11 +133,6 @@ impl Kinds {
         self.all.iter().find(|it| it.resource == *resource)
     }
 
-    /// Only a custom resource can be unknown, and JSON names its fields.
-    pub fn has_status(&self, resource: &ResourceName) -> bool {
-        self.of(resource).is_none_or(|it| it.has_status)
-    }
-
     pub fn of_reference(&self, api_version: &str, kind: &str) -> Option<&Kind> {
         self.all
             .iter()

@@ -6,10 +6,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use base::shell::{for_user_shell, join};
+use jiff::{SignedDuration, Timestamp};
 use kube_objects::{ObjectKey, ResourceName};
 use model::{kubectl_with, translate_flags};
+use recreation::Group;
 use recreation::helm::Release;
-use recreation::{Group, Window};
 use serde_json::{Value, json};
 
 use super::manifests::{Manifests, reference};
@@ -17,6 +18,7 @@ use super::{Namespaces, Request, Undeletion};
 
 /// A command selects more objects by their time, or through a file with their names.
 const MAX_NAMES: usize = 3;
+const SETTLING_TIME: SignedDuration = SignedDuration::from_secs(11);
 
 /// The name of a pipe means nothing to a later command.
 pub(super) fn is_lasting(path: &Path) -> bool {
@@ -142,14 +144,28 @@ impl Undeletion {
         if group.window.is_open() || is_unique && group.keys.len() <= MAX_NAMES {
             return self.command(&self.request_for(&group.keys));
         }
-        self.command(&self.request_at(group.window, group))
+        self.command(&self.request_at(group))
     }
 
-    pub(super) fn request_at(&self, window: Window, group: &Group) -> Request {
+    pub(super) fn request_at(&self, group: &Group) -> Request {
+        let mut window = group.window;
+        // Later deletions stay out. An estimate can still move until a Lease has been renewed after it.
+        let end = group.end.and_then(|it| it.checked_add(SETTLING_TIME).ok());
+        window.until = window.until.or(end.filter(|it| *it < Timestamp::now()));
         let types = BTreeSet::from_iter(group.keys.iter().map(|it| self.short_name(&it.resource)));
         let (words, namespaces) = match &group.namespace {
-            Some(name) => (self.request.words.clone(), Namespaces::One(name.clone())),
-            None => (vec![Vec::from_iter(types).join(",")], Namespaces::OfContext),
+            Some(name) if window.since.is_some() => {
+                (self.request.words.clone(), Namespaces::One(name.clone()))
+            }
+            None if window.since.is_some() && group.keys.len() > MAX_NAMES => {
+                (vec![Vec::from_iter(types).join(",")], Namespaces::OfContext)
+            }
+            _ => {
+                return Request {
+                    window,
+                    ..self.request_for(&group.keys)
+                };
+            }
         };
         Request {
             words,

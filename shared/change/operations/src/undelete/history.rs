@@ -316,7 +316,7 @@ async fn doomed_dependents(
         .into_iter()
         .map(|(key, it)| Instance::new(key, Content::Object(it)));
     let present = Vec::from_iter(present);
-    let moments = Moments::of(&present, &filter, Window::default(), &|_| true);
+    let moments = Moments::of(&present, &filter, Window::default(), &|_| None);
     let known = BTreeSet::from_iter(instances.iter().map(Instance::uid));
     let doomed = moments
         .all

@@ -378,11 +378,15 @@ impl Undeletion {
                 .collect(),
         );
         let mut members = Members::new();
-        for moment in fresh
-            .moments(&Default::default(), &resources, &self.kinds)
-            .all
-        {
+        let moments = fresh.moments(&Default::default(), &resources, &self.kinds);
+        for moment in moments.all {
             members.extend(moment.members);
+        }
+        // The run is confirmed, so it is too late for a question.
+        for key in moments.contested {
+            members.remove(&key);
+            let reason = "it was deleted several times with different contents. Undelete it by its name to choose one";
+            self.plan.rejected.insert(key, reason.to_owned());
         }
         let known = BTreeSet::from_iter(source.keys().into_iter().cloned());
         for (index, instance) in fresh.instances.into_iter().enumerate() {

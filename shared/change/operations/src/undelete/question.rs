@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use base::error::ShownError;
 use base::human::human_time;
 use base::terminal::printable;
-use kube_objects::{ObjectKey, Selection};
+use kube_objects::{ObjectKey, ResourceName, Selection};
 use planner::{Choice, Refusal, RefusalId};
 use recreation::remains::Evidence;
 use recreation::{Instance, Moment, Moments, is_left_out};
@@ -17,8 +17,8 @@ use super::saved::Saved;
 use super::source::Source;
 use super::{Request, Undeletion};
 
-/// Of more deletions, the first and the last ones are shown.
-const MAX_CHOICES: usize = 10;
+/// Each has a letter. Of more deletions, the first and the last ones are shown.
+const MAX_CHOICES: usize = 26;
 
 /// The members that are worth showing.
 fn shown<'s>(source: &'s Source, moments: &Moments, moment: &Moment) -> Vec<&'s Instance> {
@@ -66,6 +66,11 @@ impl Undeletion {
             (sentence, self.survey(source, selection))
         } else {
             let names = some_of(&moments.contested);
+            let is_definition = |it: &ObjectKey| it.resource.as_str() == ResourceName::DEFINITIONS;
+            let doubt = match moments.contested.iter().all(is_definition) {
+                true => "whose resources may differ",
+                false => "with different contents",
+            };
             let choices = moments.all.iter().map(|moment| {
                 let mut members = shown(&source, moments, moment);
                 if members.is_empty() {
@@ -78,7 +83,7 @@ impl Undeletion {
                 self.choice(&members, &request)
             });
             (
-                format!("there are several deletions of {names}, with different contents"),
+                format!("there are several deletions of {names}, {doubt}"),
                 choices.collect(),
             )
         };
@@ -86,7 +91,7 @@ impl Undeletion {
         if choices.len() > MAX_CHOICES {
             let hidden = choices.drain(2..choices.len() + 2 - MAX_CHOICES).count();
             remedy.push(format!(
-                "{hidden} more lie between the second and the third. Select those with `--since` and `--until`."
+                "{hidden} more lie between the second and the third. To see those, narrow the search with `-n`, a type or `--until`."
             ));
         }
         remedy.extend(self.saving_note().filter(|_| !self.saving.is_confirmed));
@@ -112,13 +117,7 @@ impl Undeletion {
                     let is_its = |it: &&Instance| group.keys.binary_search(&it.key).is_ok();
                     let members = Vec::from_iter(members.iter().copied().filter(is_its));
                     group.namespace.clone_from(&members[0].key.namespace);
-                    let request = match group.window.since {
-                        Some(_) => self.request_at(group.window, &group),
-                        None => Request {
-                            window: group.window,
-                            ..self.request_for(&group.keys)
-                        },
-                    };
+                    let request = self.request_at(&group);
                     choices.push((group.time, self.choice(&members, &request)));
                 }
             }
@@ -128,7 +127,11 @@ impl Undeletion {
     }
 
     fn choice(&self, members: &[&Instance], request: &Request) -> Choice {
-        let deleted = members.iter().filter_map(|it| it.time()).min();
+        // An estimate can be later than the creation that ends the moment.
+        let times = members.iter().filter_map(|it| it.time());
+        let deleted = times
+            .min()
+            .map(|it| it.min(request.window.until.unwrap_or(it)));
         let deleted = deleted.map_or("an unknown time".to_owned(), |it| {
             format!("about {}", human_time(it))
         });

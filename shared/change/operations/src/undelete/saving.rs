@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use base::error::ShownError;
 use base::shell::quote;
-use kube_objects::{Pattern, Selection};
+use kube_objects::{ObjectKey, Pattern, Selection};
 use recreation::Omission;
 
 use super::Undeletion;
@@ -84,14 +84,12 @@ impl Undeletion {
                 continue;
             };
             let mut kept = saved.keys();
-            if Some(file) == self.saved() {
-                let chosen = self.request.confirmed.as_ref();
-                kept.retain(|it| {
-                    self.nearby.contains(it) || chosen.is_some_and(|all| all.contains(it))
-                });
-                if kept.is_empty() {
-                    continue;
-                }
+            let chosen = self.request.confirmed.as_ref();
+            let is_own = |it: &&ObjectKey| {
+                self.nearby.contains(it) || chosen.is_some_and(|all| all.contains(it))
+            };
+            if Some(file) == self.saved() && !kept.iter().any(is_own) {
+                continue;
             }
             kept.retain(|it| {
                 let is_back = self.created.contains_key(it)

@@ -62,8 +62,11 @@ impl Source {
             labels: request.selector.as_ref(),
             living: &self.living,
         };
-        let within =
-            |window| Moments::of(&self.instances, &filter, window, &|it| kinds.has_status(it));
+        let within = |window| {
+            Moments::of(&self.instances, &filter, window, &|it| {
+                Some(kinds.of(it)?.has_status)
+            })
+        };
         let moments = within(request.window);
         // A run has saved only its own moment, and its list of objects is exact.
         if request.confirmed.is_some() && !moments.is_divided {

@@ -60,7 +60,8 @@ impl Undeletion {
     /// The commands that put the originals in place. Claims and settings have advice of their own.
     pub(super) async fn plan_way_back(&self) -> Result<Vec<Advice>, ShownError> {
         let is_uninstalled = |old: &Object| {
-            helm::release_of(old).is_some_and(|own| self.reinstalled().any(|it| *it == own))
+            !helm::is_kept(old)
+                && helm::release_of(old).is_some_and(|own| self.reinstalled().any(|it| *it == own))
         };
         let taken = Vec::from_iter(self.plan.taken.iter().filter(|(key, old)| {
             !self.patches.contains_key(key)
@@ -88,7 +89,6 @@ impl Undeletion {
                     replaced.push(key);
                     replacements.push(replacement);
                 }
-                None if key.resource.as_str() == ResourceName::DEFINITIONS => {}
                 None => deleted.push(key),
             }
         }
@@ -124,10 +124,16 @@ impl Undeletion {
             needs_return = true;
         }
         if !deleted.is_empty() {
-            let text = format!(
+            let mut text = format!(
                 "Delete the present {}, but first pause any operator or GitOps tool that would create them again. What they own stays, unless a finalizer deletes it.",
                 Vec::from_iter(deleted.iter().map(ToString::to_string)).join(", ")
             );
+            if deleted
+                .iter()
+                .any(|it| it.resource.as_str() == ResourceName::DEFINITIONS)
+            {
+                text += " A definition takes all of its present resources with it. Its old ones return only while the history or the log has them.";
+            }
             let volumes = deleted
                 .iter()
                 .filter(|it| it.resource.as_str() == ResourceName::VOLUMES);
@@ -160,7 +166,8 @@ impl Undeletion {
                 some_of(self.plan.taken.keys())
             ),
         };
-        let advice = [self.remaining_patches(), self.way_back.clone()].concat();
+        let notes = Vec::from_iter(self.source_notes().iter().map(|it| Advice::new(it, [])));
+        let advice = [notes, self.remaining_patches(), self.way_back.clone()].concat();
         Some(Advice::refusal(RefusalId::NameTaken, &sentence, advice))
     }
 }

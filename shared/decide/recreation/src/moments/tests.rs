@@ -66,7 +66,7 @@ fn select(all: &[Instance], name: Option<&str>, window: Window) -> Moments {
         labels: None,
         living: &BTreeSet::new(),
     };
-    Moments::of(all, &filter, window, &|_| true)
+    Moments::of(all, &filter, window, &|_| Some(true))
 }
 
 fn describe(all: &[Instance], moment: &Moment) -> String {
