@@ -378,7 +378,13 @@ async fn take_contents(
                 if (is_direct(key) || selection.0.iter().any(may_match))
                     && results.unread.iter().all(|it| it.0 != collection)
                 {
-                    lists.push((kind, collection, container.after, container.by));
+                    lists.push((
+                        kind,
+                        collection,
+                        container.after,
+                        container.by,
+                        container.born,
+                    ));
                 }
             }
         }
@@ -387,16 +393,18 @@ async fn take_contents(
     lists.sort_by_key(|it| std::cmp::Reverse(it.2));
     let reads = lists
         .iter()
-        .map(|(kind, it, after, _)| history.at(kind, it, *after));
+        .map(|(kind, it, after, ..)| history.at(kind, it, *after));
     let reads = futures_util::future::join_all(reads).await;
     let mut contents = BTreeMap::new();
-    for ((_, collection, after, by), read) in lists.into_iter().zip(reads) {
+    for ((_, collection, after, by, born), read) in lists.into_iter().zip(reads) {
         match read {
             Ok(objects) => contents.extend(objects.into_iter().map(|object| {
                 let uid = object["metadata"]["uid"].as_str().unwrap_or_default();
                 let id = (collection.key_of(&object), uid.to_owned());
+                // It is no older than what held it.
+                let own = results.deleted.get(&id).map_or(0, |it| it.born);
                 let found = Deleted {
-                    born: results.deleted.get(&id).map_or(0, |it| it.born.min(after)),
+                    born: own.max(born).min(after),
                     object,
                     after,
                     by,

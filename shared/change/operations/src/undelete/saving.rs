@@ -13,6 +13,7 @@ use recreation::Omission;
 
 use super::Undeletion;
 use super::next_steps::Advice;
+use super::plan::Likeness;
 use super::report::some_of;
 use super::saved::Saved;
 use super::source::Origin;
@@ -93,6 +94,7 @@ impl Undeletion {
             }
             kept.retain(|it| {
                 let is_back = self.created.contains_key(it)
+                    || plan.likeness.get(it) == Some(&Likeness::Same)
                     || plan.existing.contains(it) && !plan.taken.contains_key(it);
                 !is_back && plan.omitted.get(it) != Some(&Omission::Managed)
             });
