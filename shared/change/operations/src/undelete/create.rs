@@ -100,10 +100,10 @@ impl Undeletion {
         for (key, result) in due.into_iter().zip(results) {
             match result {
                 Creation::Created { metadata, changes } => {
-                    self.created.insert(
-                        key.clone(),
-                        metadata["uid"].as_str().unwrap_or_default().to_owned(),
-                    );
+                    let uid = metadata["uid"].as_str().unwrap_or_default().to_owned();
+                    let old = recreation::uid_of(&self.plan.create[key]).to_owned();
+                    self.request.returned.insert(uid.clone(), old);
+                    self.created.insert(key.clone(), uid);
                     self.plan
                         .finish
                         .insert(key.clone(), (self.plan.create[key].clone(), metadata));

@@ -242,7 +242,7 @@ impl Undeletion {
             self.patches
                 .insert(key.clone(), self.store().save_input("patch-", patch)?);
         }
-        self.reject_taken(again, &moments.frequent);
+        self.reject_taken(again, &moments.frequent, &presence);
         self.unblocking = self.plan_unblocking().await?;
         self.way_back = self.plan_way_back().await?;
         self.unsearched = self.unsearched_definitions(&found, &chosen, selection);

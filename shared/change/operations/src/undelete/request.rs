@@ -2,7 +2,7 @@
 
 //! What the user has asked for, in kubectl's terms. A run keeps it in `undelete.json`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use base::error::ShownError;
@@ -57,6 +57,9 @@ pub struct Request {
     pub unread_definitions: BTreeSet<ObjectKey>,
     /// The names that other objects had taken before the run began.
     pub taken: Option<BTreeSet<ObjectKey>>,
+    /// For the new UID of each object that the run has created, its old one.
+    #[serde(default)]
+    pub returned: BTreeMap<String, String>,
 }
 
 impl Request {
@@ -271,5 +274,6 @@ mod tests {
         );
         let selection = request.selection(&Kinds::default()).unwrap();
         assert_eq!(Some(selection.named().collect()), request.taken);
+        assert_eq!(request.returned["new"], "old");
     }
 }

@@ -2,10 +2,13 @@
 
 //! What to do if another object has taken a name. Only the user may delete or change that object.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::iter::successors;
 
 use base::error::ShownError;
 use base::shell::{for_user_shell, join};
+use engine::Kind;
+use engine::journal::load_runs;
 use kube_objects::{Object, ObjectKey, ResourceName};
 use model::kubectl_with;
 use planner::{Refusal, RefusalId};
@@ -16,13 +19,42 @@ use super::Undeletion;
 use super::commands::list_of;
 use super::next_steps::Advice;
 use super::plan::Likeness;
+use super::presence::{Presences, owner_key};
 use super::report::some_of;
+use super::request::{self, Request};
 
 pub(super) const TAKEN: &str = "another object has taken its name";
 
 impl Undeletion {
     /// Rejects those of the `differing` objects that the user has lost.
-    pub(super) fn reject_taken(&mut self, mut differing: Objects, frequent: &BTreeSet<ObjectKey>) {
+    pub(super) fn reject_taken(
+        &mut self,
+        mut differing: Objects,
+        frequent: &BTreeSet<ObjectKey>,
+        presence: &Presences,
+    ) {
+        differing.retain(|key, _| self.plan.likeness.get(key) == Some(&Likeness::Different));
+        // What an earlier run has returned is the same object, even if it has changed since.
+        let mut returned = BTreeMap::new();
+        if !differing.is_empty() {
+            let runs = load_runs(&self.context.options.runs_dir).unwrap_or_default();
+            for run in runs.iter().filter(|it| it.operation == Kind::Undelete) {
+                returned.extend(
+                    run.read_json::<Request>(request::FILE)
+                        .unwrap_or_default()
+                        .returned,
+                );
+            }
+        }
+        differing.retain(|key, old| {
+            let ancestors = successors(presence[key].uid(), |it| {
+                returned.get(*it).map(String::as_str)
+            });
+            ancestors
+                .take(returned.len() + 1)
+                .all(|it| it != recreation::uid_of(old))
+        });
+
         let (plan, known) = (&mut self.plan, &mut self.request.taken);
         differing.retain(|key, old| {
             let is_lost = match key.resource.as_str() {
@@ -39,14 +71,32 @@ impl Undeletion {
             // A controller can change what this run has created before an interruption.
             let is_foreign = known.as_ref().is_none_or(|it| it.contains(key))
                 || ["secrets", "configmaps"].contains(&key.resource.as_str());
-            is_lost
-                && is_foreign
-                && !frequent.contains(key)
-                && plan.likeness.get(key) == Some(&Likeness::Different)
+            is_lost && is_foreign && !frequent.contains(key)
         });
         known.get_or_insert_with(|| differing.keys().cloned().collect());
         plan.rejected
             .extend(differing.keys().map(|it| (it.clone(), TAKEN.to_owned())));
+        // Under another definition, an owner may be unreadable. Its dependents would lose it for good.
+        let mut held = Vec::new();
+        for (key, object) in &plan.create {
+            for owner in recreation::owners(key, object) {
+                let owner =
+                    owner_key(&self.kinds, key, &owner).filter(|it| !presence.contains_key(it));
+                let definition = owner.and_then(|it| {
+                    it.containers()
+                        .find(|it| it.resource.as_str() == ResourceName::DEFINITIONS)
+                });
+                held.extend(
+                    definition
+                        .filter(|it| differing.contains_key(it))
+                        .map(|it| (key.clone(), format!("it needs {it}"))),
+                );
+            }
+        }
+        plan.rejected.extend(held);
+        plan.reject_dependents(|_| true);
+        plan.create
+            .retain(|key, _| !plan.rejected.contains_key(key));
         plan.taken = differing;
     }
 
@@ -111,7 +161,7 @@ impl Undeletion {
                 [replace, join(["rm", &file])].map(|it| for_user_shell(&it)),
             ));
         }
-        let mut needs_return = false;
+        let mut needs_return = self.plan.rejected.len() > self.plan.taken.len();
         for release in self.reinstalled() {
             let text = format!(
                 "The Helm release {} in {} was installed again. To return the earlier installation, uninstall the present one. This deletes all of its objects, including any claims with their data.",
