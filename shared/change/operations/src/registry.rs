@@ -115,6 +115,9 @@ impl Unfinished<'_> {
         }
         match run.map(|run| (run.operation, run)) {
             None | Some((Kind::Replace, _)) => {
+                // Without the journal, the run's record is on the node of the member that its id names.
+                let subject = base::stamp::split_run(name).filter(|_| run.is_none());
+                let name = subject.map_or(name, |it| it.1);
                 let replacement = Replacement::reopen(environment, name, continuation);
                 driver.drive(replacement).await
             }

@@ -27,8 +27,16 @@ pub fn is_stamp(text: &str) -> bool {
         })
 }
 
-/// Returns the stamp in the id of a recovery, which has the form `STAMP-recovery-NUMBER`.
+/// Returns the stamp and the subject in the id of a run, which has the form `STAMP-SUBJECT-NUMBER`.
+pub fn split_run(run: &str) -> Option<(&str, &str)> {
+    let (stamp, rest) = run.split_once('-')?;
+    let (subject, number) = rest.rsplit_once('-')?;
+    (is_stamp(stamp) && number.parse::<u64>().is_ok()).then_some((stamp, subject))
+}
+
+/// Returns the stamp in the id of a recovery.
 pub fn of_recovery(run: &str) -> Option<&str> {
-    let (stamp, number) = run.split_once("-recovery-")?;
-    (is_stamp(stamp) && number.parse::<u64>().is_ok()).then_some(stamp)
+    split_run(run)
+        .filter(|it| it.1 == "recovery")
+        .map(|it| it.0)
 }

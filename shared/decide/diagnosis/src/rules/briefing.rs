@@ -117,8 +117,20 @@ pub fn brief(assessment: &Assessment, scope: Scope) -> Briefing {
                 .last()
                 .is_some_and(|it| *it.action() == Action::Check)
         };
-        if let Some(last) = briefing.steps.iter().position(ends_with_check) {
-            briefing.later_steps = briefing.steps.split_off(last + 1);
+        let after_check = briefing
+            .steps
+            .iter()
+            .position(ends_with_check)
+            .map(|it| it + 1);
+        // The answer to one question changes the next.
+        let steps = briefing.steps.iter().enumerate();
+        let second_question = steps.filter(|it| !it.1.remedy.choices.is_empty()).nth(1);
+        if let Some(end) = after_check
+            .into_iter()
+            .chain(second_question.map(|it| it.0))
+            .min()
+        {
+            briefing.later_steps = briefing.steps.split_off(end);
         }
     }
     briefing

@@ -91,11 +91,19 @@ impl SshDiscovery<'_> {
         if known_nodes.is_empty() {
             let peers = self.peers(&visits).await;
             let has_member_list = peers.iter().any(|peer| peer.listed_name.is_some());
+            let has_stored_list = visits.iter().any(|it| !stored_endpoints(it).is_empty());
             self.visit_peers(peers, &mut visits, &port_probe).await?;
             // A member's settings may name only those that joined before it, so use the new nodes' too.
             if !has_member_list {
-                let endpoints = configured_endpoints(&visits).into_iter();
-                let peers = endpoints.map(|it| unnamed_peer(it.host)).collect();
+                let mut endpoints = configured_endpoints(&visits);
+                // Only the members' data names the last one to join, and the named nodes may have lost theirs.
+                if !has_stored_list {
+                    endpoints.extend(visits.iter().flat_map(stored_endpoints));
+                }
+                let peers = endpoints
+                    .into_iter()
+                    .map(|it| unnamed_peer(it.host))
+                    .collect();
                 self.visit_peers(peers, &mut visits, &port_probe).await?;
             }
         }
