@@ -62,6 +62,27 @@ impl Real {
             .unwrap()
     }
 
+    fn range(&self, server: Server, consistency: &str) -> Result<Keys, String> {
+        let text = self
+            .etcdctl(server)
+            .args(["get", "--prefix", PREFIX, "-wjson", consistency])
+            .attempt()?;
+        let response: Value = text.parse().unwrap();
+        let decode = |value: &Value| {
+            String::from_utf8(STANDARD.decode(value.as_str().unwrap()).unwrap()).unwrap()
+        };
+        let values = lab::items_if_any(&response["kvs"]).map(|it| {
+            (
+                decode(&it["key"]),
+                (decode(&it["value"]), it["mod_revision"].as_i64().unwrap()),
+            )
+        });
+        Ok(Keys {
+            revision: response["header"]["revision"].as_i64().unwrap(),
+            values: values.collect(),
+        })
+    }
+
     fn etcdctl(&self, server: Server) -> Run {
         let etcdctl = match server {
             Server::Service(node) => self.lab.etcdctl(node.0),
@@ -183,24 +204,11 @@ impl Site for Real {
     }
 
     fn read(&mut self, server: Server) -> Result<Keys, String> {
-        let text = self
-            .etcdctl(server)
-            .args(["get", "--prefix", PREFIX, "-wjson"])
-            .attempt()?;
-        let response: Value = text.parse().unwrap();
-        let decode = |value: &Value| {
-            String::from_utf8(STANDARD.decode(value.as_str().unwrap()).unwrap()).unwrap()
-        };
-        let values = lab::items_if_any(&response["kvs"]).map(|it| {
-            (
-                decode(&it["key"]),
-                (decode(&it["value"]), it["mod_revision"].as_i64().unwrap()),
-            )
-        });
-        Ok(Keys {
-            revision: response["header"]["revision"].as_i64().unwrap(),
-            values: values.collect(),
-        })
+        self.range(server, "--consistency=l")
+    }
+
+    fn read_own(&mut self, node: Node) -> Result<Keys, String> {
+        self.range(Server::Service(node), "--consistency=s")
     }
 
     fn members(&mut self, node: Node) -> Result<Vec<Member>, String> {

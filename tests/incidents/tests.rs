@@ -16,11 +16,13 @@ mod incidents {
         let results = in_parallel(scripts().into_iter(), |(name, script)| {
             (name, play(Path::new(PROGRAM), &script))
         });
+        let mut faults = String::new();
         for (name, played) in &results {
             if let Err(fault) = &played.result {
-                panic!("{}\n{name}: {fault}", played.transcript);
+                faults += &format!("{}\n{name}: {fault}\n", played.transcript);
             }
         }
+        assert!(faults.is_empty(), "{faults}");
         let mut settings = insta::Settings::new();
         settings.set_prepend_module_to_snapshot(false);
         settings.set_omit_expression(true);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Plays generated incidents, and shrinks the first of each kind of violation.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::process::ExitCode;
 use std::time::Instant;
@@ -11,6 +11,8 @@ use incidents::{Fault, generator};
 
 pub fn run(seeds: RangeInclusive<u64>) -> ExitCode {
     let (program, began) = (std::env::current_exe().unwrap(), Instant::now());
+    let (mut shapes, count) = (BTreeSet::new(), seeds.clone().count());
+    let seeds = seeds.filter(|it| shapes.insert(generator::shape(&generator::incident(*it))));
     let results = in_parallel(seeds, |seed| {
         let result = play(&program, &generator::incident(seed)).result;
         if let Err(fault @ Fault::Violation(_)) = &result {
@@ -21,12 +23,12 @@ pub fn run(seeds: RangeInclusive<u64>) -> ExitCode {
         }
         (seed, result)
     });
-    let (mut passed, mut impossible) = (0, 0);
+    let (mut passed, mut impossible, played) = (0, Vec::new(), results.len());
     let mut violations: BTreeMap<String, Vec<u64>> = BTreeMap::new();
     for (seed, result) in results {
         match result {
             Ok(()) => passed += 1,
-            Err(Fault::Impossible(_)) => impossible += 1,
+            Err(Fault::Impossible(_)) => impossible.push(seed),
             Err(Fault::Violation(text)) => {
                 let promise = text.lines().next().unwrap_or_default().to_owned();
                 violations.entry(promise).or_default().push(seed);
@@ -34,12 +36,18 @@ pub fn run(seeds: RangeInclusive<u64>) -> ExitCode {
         }
     }
     println!(
-        "{passed} incidents passed and {impossible} could not happen, in {} s",
+        "{passed} incidents passed, {} could not happen and {} were duplicates, in {} s",
+        impossible.len(),
+        count - played,
         began.elapsed().as_secs()
     );
+    let is_hollow = impossible.len() * 10 > played;
+    if is_hollow {
+        println!("Over a tenth could not happen, so correct the generator. Seeds: {impossible:?}");
+    }
     for (promise, seeds) in &violations {
         let script = shrink(&program, generator::incident(seeds[0]), promise);
         println!("\n# {promise}\n# Seeds: {seeds:?}\n{script}");
     }
-    ExitCode::from(u8::from(!violations.is_empty()))
+    ExitCode::from(u8::from(is_hollow || !violations.is_empty()))
 }

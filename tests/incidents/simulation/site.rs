@@ -82,6 +82,26 @@ impl Simulated {
         }
     }
 
+    fn range(&mut self, server: Server, serializable: bool) -> Result<Keys, String> {
+        let end = format!("{}0", PREFIX.trim_end_matches('/'));
+        let request = pb::PbRangeRequest {
+            key: PREFIX.into(),
+            range_end: end.into(),
+            serializable,
+            ..Default::default()
+        };
+        let response: pb::PbRangeResponse = self.call(server, "Range", &request)?;
+        let text = |bytes| String::from_utf8(bytes).unwrap();
+        let values = response
+            .kvs
+            .into_iter()
+            .map(|it| (text(it.key), (text(it.value), it.mod_revision)));
+        Ok(Keys {
+            revision: response.header.unwrap().revision,
+            values: values.collect(),
+        })
+    }
+
     fn call<T: Message + Default>(
         &mut self,
         server: Server,
@@ -223,22 +243,11 @@ impl Site for Simulated {
     }
 
     fn read(&mut self, server: Server) -> Result<Keys, String> {
-        let end = format!("{}0", PREFIX.trim_end_matches('/'));
-        let request = pb::PbRangeRequest {
-            key: PREFIX.into(),
-            range_end: end.into(),
-            ..Default::default()
-        };
-        let response: pb::PbRangeResponse = self.call(server, "Range", &request)?;
-        let text = |bytes| String::from_utf8(bytes).unwrap();
-        let values = response
-            .kvs
-            .into_iter()
-            .map(|it| (text(it.key), (text(it.value), it.mod_revision)));
-        Ok(Keys {
-            revision: response.header.unwrap().revision,
-            values: values.collect(),
-        })
+        self.range(server, /* serializable */ false)
+    }
+
+    fn read_own(&mut self, node: Node) -> Result<Keys, String> {
+        self.range(Server::Service(node), /* serializable */ true)
     }
 
     fn members(&mut self, node: Node) -> Result<Vec<Member>, String> {

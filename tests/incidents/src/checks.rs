@@ -91,7 +91,7 @@ impl<S: Site> Incident<S> {
 
     /// The keys that the runs have listed as given up.
     pub fn listed_keys(&self) -> BTreeSet<String> {
-        let mut keys = BTreeSet::new();
+        let mut keys = self.listed_earlier.clone();
         for run in runs(&self.site.home()) {
             let Ok(text) = fs::read_to_string(run.join("differences.json")) else {
                 continue;

@@ -89,6 +89,7 @@ impl<S: Site> Incident<S> {
             Step::Set(node, variable, value) => self.set(*node, variable, value),
             Step::Damage(node, damage) => self.damage(*node, damage)?,
             Step::Access(flags) => self.access.clone_from(flags),
+            Step::OtherOperator => self.change_operator(),
             Step::Command(line) => self.command(line, None)?,
             Step::Pause { step, command } => {
                 let mark = format!(r#""event":"step","step":"{step}""#);

@@ -15,8 +15,12 @@ use crate::site::{DATA_DIR, Server, Site};
 
 /// Where `backup` copies a member's directory. The plugins do not look there.
 const COPY_DIR: &str = "/var/tmp/old";
-const FIRST_SEGMENT: &str = "member/wal/0000000000000000-0000000000000000.wal";
-const META_PAGES_BYTES: usize = 8192;
+pub(crate) const FIRST_SEGMENT: &str = "member/wal/0000000000000000-0000000000000000.wal";
+pub(crate) const META_PAGES_BYTES: usize = 8192;
+/// How a value begins once `alter-value` or `damage-log` has changed it.
+pub(crate) const ALTERED: &str = "xS0";
+/// The script's values are near the start of a file.
+pub(crate) const SEARCHED_BYTES: u64 = 4 << 20;
 
 impl<S: Site> Incident<S> {
     fn shell(&mut self, node: Node, script: &str) -> Result<(), Fault> {
@@ -62,8 +66,8 @@ impl<S: Site> Incident<S> {
                 file.set_len(META_PAGES_BYTES as u64).unwrap();
                 file.set_len(bytes).unwrap();
             }
-            Damage::AlterValue => alter_values(&database, "=S000004=")?,
-            Damage::DamageLog => alter_values(&data_dir.join(FIRST_SEGMENT), "=S000002=")?,
+            Damage::AlterValue => alter_value(&database, 4)?,
+            Damage::DamageLog => alter_value(&data_dir.join(FIRST_SEGMENT), 2)?,
             Damage::Wipe(files) => self.shell(node, &format!("rm -r {}", files.path()))?,
             Damage::GoBack(files) => {
                 let script = format!(r#"rm -rf {0}; cp -a "$OLD/{0}" {0}"#, files.path());
@@ -159,16 +163,23 @@ fn open(path: &Path) -> Result<File, Fault> {
     file.map_err(|error| Fault::Impossible(format!("{}: {error}", path.display())))
 }
 
-/// Changes one byte in each copy of `value` near the start of a file.
-fn alter_values(path: &Path, value: &str) -> Result<(), Fault> {
+/// Changes one byte in each copy of the script's value `number`, or else of the next one that the file has.
+fn alter_value(path: &Path, number: usize) -> Result<(), Fault> {
     let (file, mut bytes) = (open(path)?, Vec::new());
-    (&file).take(4 << 20).read_to_end(&mut bytes).unwrap();
-    let offsets = Vec::from_iter(memchr::memmem::find_iter(&bytes, value));
-    for offset in &offsets {
-        file.write_all_at(b"x", *offset as u64).unwrap();
+    (&file)
+        .take(SEARCHED_BYTES)
+        .read_to_end(&mut bytes)
+        .unwrap();
+    for number in number..100 {
+        let value = format!("=S{number:06}=");
+        let offsets = Vec::from_iter(memchr::memmem::find_iter(&bytes, &value));
+        for offset in &offsets {
+            file.write_all_at(ALTERED.as_bytes(), *offset as u64)
+                .unwrap();
+        }
+        if !offsets.is_empty() {
+            return Ok(());
+        }
     }
-    match offsets.is_empty() {
-        true => Err(Fault::Impossible(format!("the file lacks {value}"))),
-        false => Ok(()),
-    }
+    Err(Fault::Impossible("the file has no value".to_owned()))
 }

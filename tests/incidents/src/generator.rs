@@ -47,11 +47,32 @@ pub fn incident(seed: u64) -> Script {
     };
     generator.past();
     generator.failure();
+    generator.access();
     generator.sometimes(3, "writer");
+    generator.sometimes(3, "$ kubectl etcd-health");
+    generator.sometimes(8, "$ kubectl etcd-replace snapshot saved.db");
     generator.sometimes(6, "$ kubectl etcd-replace recover --yes");
     let choice = generator.pick(["A", "B", "C"]);
     generator.add(format!("follow {choice}"));
     generator.lines.join("\n").parse().unwrap()
+}
+
+/// What an incident has in common with those that differ only in the number of writes and in the names of nodes.
+pub fn shape(script: &Script) -> String {
+    let (mut shape, mut nodes) = (script.cluster.to_string(), Vec::new());
+    for (line, _) in &script.lines {
+        for word in line.split(' ').filter(|it| it.parse::<usize>().is_err()) {
+            if script.cluster.nodes().any(|it| it.to_string() == word) {
+                if !nodes.contains(&word) {
+                    nodes.push(word);
+                }
+                shape += &format!(" n{}", nodes.iter().position(|it| *it == word).unwrap());
+            } else {
+                shape += &format!(" {word}");
+            }
+        }
+    }
+    shape
 }
 
 fn names(nodes: &[Node]) -> String {
@@ -96,6 +117,18 @@ impl Generator {
         self.sometimes(6, "list-alarms\nput 3");
     }
 
+    /// The operator may name only one host, and leave it to the plugins to find the others.
+    fn access(&mut self) {
+        let is_away = |node: &Node| {
+            let lines = ["destroy", "disconnect"].map(|verb| format!("{verb} {node}"));
+            self.lines.iter().any(|it| lines.contains(it))
+        };
+        let mut hosts = self.nodes.clone();
+        hosts.retain(|it| !is_away(it));
+        let host = self.random.choice(hosts).unwrap();
+        self.sometimes(6, format!("access --ssh {host}"));
+    }
+
     fn majority(&self) -> &[Node] {
         &self.nodes[..=self.nodes.len() / 2]
     }
@@ -137,7 +170,7 @@ impl Generator {
         );
         let (majority, all) = (self.majority().to_vec(), names(&self.nodes));
         let (files, halt) = (self.files(), self.pick(["kill", "stop"]));
-        match self.random.u8(..18) {
+        match self.random.u8(..25) {
             // One member fails, and the others go on.
             0..4 => {
                 self.add(format!("{halt} {a}"));
@@ -201,6 +234,41 @@ impl Generator {
                 self.sometimes(3, format!("kill {last}"));
                 self.add("interrupt");
             }
+            // The database is full, and a member may fail besides.
+            15 => {
+                let damage = self.damage(a);
+                self.add("fill");
+                self.sometimes(2, format!("{halt} {a}\n{damage}"));
+            }
+            // One member has another value, and one may have stopped before the last compaction.
+            16..19 => {
+                self.sometimes(2, format!("stop {b}\nput 5\ncompact\nput 3"));
+                self.add(format!("crash\nalter-value {a}"));
+                let others = self.pick([
+                    format!("start {all}"),
+                    format!("wipe {last}"),
+                    String::new(),
+                ]);
+                self.add(others);
+            }
+            // The operator adds a learner by hand, perhaps to a member that was forced.
+            19 | 20 => {
+                let before = self.pick([
+                    format!("{halt} {a}\nremove {a}\nwipe {a}"),
+                    format!("crash\nforce {b}\nwipe {a} {}", names(&self.nodes[2..])),
+                ]);
+                self.add(format!("{before}\nadd-learner {a}"));
+                self.sometimes(2, "put 5");
+            }
+            // Only the former leader has the last write.
+            21 => {
+                let followers = names(&self.nodes[1..]);
+                self.add(format!(
+                    "$ kubectl etcd-replace move-leader {a} --yes\nlast-write {a}"
+                ));
+                let next = self.pick(["", "\nput 1", "\nput 1\ncrash"]);
+                self.add(format!("start {followers}{next}"));
+            }
             _ => {
                 let step = self.pick(REPLACEMENT_STEPS);
                 self.add(format!(
@@ -213,6 +281,7 @@ impl Generator {
                 ]);
                 let end = self.pick(["continue", "interrupt", "interrupt"]);
                 self.add(format!("{second}\n{end}"));
+                self.sometimes(4, "other-operator");
             }
         }
     }

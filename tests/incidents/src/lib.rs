@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod checks;
+mod claims;
 mod events;
 mod files;
 pub mod generator;

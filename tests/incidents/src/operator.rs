@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Runs commands, and follows the advice that they print.
 
+use std::time::Duration;
+
 use crate::play::{Fault, Incident, SETTLE_TIME, ensure};
 use crate::screen;
 use crate::script::Step;
@@ -9,6 +11,8 @@ use crate::site::{Output, Site, runs};
 /// `--wait` shortens the time for which a real run waits for a member that cannot start.
 pub(crate) const REPAIR: &str = "kubectl etcd-replace repair --yes --wait 40s";
 const MAX_COMMANDS: usize = 10;
+/// The lock of a run whose process has ended expires within this time.
+const LOCK_TIME: Duration = Duration::from_secs(60);
 const CONSENTS: [&str; 4] = [
     "--keep",
     "--even-if-more-data",
@@ -38,6 +42,7 @@ impl<S: Site> Incident<S> {
         let has_consent = CONSENTS.iter().any(|flag| line.contains(flag));
         self.has_consent |= has_consent;
         let (earlier_runs, listed) = (runs(&home).len(), self.listed_keys());
+        let conditions = self.conditions();
         if self.has_writer {
             self.site.start_writer(&self.ledger);
         }
@@ -56,7 +61,16 @@ impl<S: Site> Incident<S> {
             has_consent || !given_up.iter().any(|key| self.ledger.needs_consent(key)),
             "data was given up without consent",
         )?;
+        self.check_claims(&line, &conditions)?;
         screen::check(&line, &self.last_output, runs(&home).len() - earlier_runs)
+    }
+
+    /// The next commands run on a workstation without the journals, snapshots and caches of the earlier ones.
+    pub(crate) fn change_operator(&mut self) {
+        self.listed_earlier = self.listed_keys();
+        for directory in [".local/state", ".cache"] {
+            let _ = std::fs::remove_dir_all(self.site.home().join(directory).join("kubectl-etcd"));
+        }
     }
 
     fn show_output(&mut self, output: Output) {
@@ -112,7 +126,16 @@ impl<S: Site> Incident<S> {
         }
         for commands in &mut choices {
             commands.retain(|it| {
-                it.contains("etcd-replace ") || it.contains("systemctl ") || it.starts_with("rm ")
+                let has_new_host = |it: &str| {
+                    !self
+                        .access
+                        .contains(it.split(' ').next().unwrap_or_default())
+                };
+                it.contains("etcd-replace ")
+                    || it.contains("systemctl ")
+                    || it.starts_with("rm ")
+                    || it.starts_with("kubectl etcd-health ")
+                        && it.split(" --ssh ").skip(1).any(has_new_host)
             });
         }
         choices.retain(|commands| !commands.is_empty() && commands.iter().all(is_true));
@@ -141,7 +164,14 @@ impl<S: Site> Incident<S> {
                 continue;
             }
             let mut line = command.replace(" --dry-run", "");
-            if line.contains("etcd-replace ") && !line.contains(" --yes") {
+            // A check that includes another node shows the operator which flags to use from now on.
+            if let Some(flags) = line.strip_prefix("kubectl etcd-health --ssh ") {
+                self.access = format!("--ssh {flags}");
+            }
+            let asks_nothing = [" snapshot", " status", " --yes"]
+                .iter()
+                .any(|it| line.contains(it));
+            if line.contains("etcd-replace ") && !asks_nothing {
                 line += " --yes";
             }
             self.command(&line, None)?;
@@ -158,6 +188,9 @@ impl<S: Site> Incident<S> {
         for _ in 0..MAX_COMMANDS {
             let earlier = self.last_output.text.clone();
             let choices = self.choices();
+            if earlier.contains("(another-replace)") {
+                self.site.sleep(LOCK_TIME);
+            }
             if !choices.is_empty() {
                 self.run_printed(&choices[choice.min(choices.len() - 1)])?;
                 // Only the attempt shows that a salvage finds nothing. The operator then takes the first choice.

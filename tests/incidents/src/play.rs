@@ -50,6 +50,8 @@ pub struct Incident<S> {
     pub(crate) has_writer: bool,
     /// Whether a command has accepted a loss.
     pub(crate) has_consent: bool,
+    /// What the runs of earlier operators have listed as given up.
+    pub(crate) listed_earlier: BTreeSet<String>,
     pub(crate) disconnected: BTreeSet<Node>,
     pub(crate) destroyed: BTreeSet<Node>,
     /// Set while the script is damaging files. These writes were on no disk before it began.
@@ -73,6 +75,7 @@ impl<S: Site> Incident<S> {
             is_paused: false,
             has_writer: false,
             has_consent: false,
+            listed_earlier: BTreeSet::new(),
             disconnected: BTreeSet::new(),
             destroyed: BTreeSet::new(),
             missing_before_damage: None,

@@ -134,6 +134,7 @@ pub enum Step {
     Set(Node, String, String),
     Damage(Node, Damage),
     Access(String),
+    OtherOperator,
     Command(String),
     /// Runs a command until it begins a step of its journal.
     Pause {
@@ -267,6 +268,7 @@ fn parse_line(line: &str, size: usize) -> Result<Vec<Step>, String> {
         ["follow"] => Step::Follow(0),
         ["follow", letter] => Step::Follow(choice(letter)?),
         ["access", ..] => Step::Access(rest(1)),
+        ["other-operator"] => Step::OtherOperator,
         ["put", count] => Step::Put(number(count)?),
         ["writer"] => Step::Writer,
         ["compact"] => Step::Compact,

@@ -90,6 +90,8 @@ pub trait Site {
 
     /// Reads all keys with a quorum.
     fn read(&mut self, server: Server) -> Result<Keys, String>;
+    /// Reads all keys that this member has, without asking another.
+    fn read_own(&mut self, node: Node) -> Result<Keys, String>;
     fn members(&mut self, node: Node) -> Result<Vec<Member>, String>;
     fn change(&mut self, server: Server, change: &Change) -> Result<(), String>;
     fn save_snapshot(&mut self, node: Node, path: &Path) -> Result<(), String>;

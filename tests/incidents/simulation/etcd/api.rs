@@ -178,6 +178,8 @@ impl Network {
                     ..call.decode()
                 });
             }
+            // It only measures who writes, which a report then calls unknown.
+            "Watch" => return Err("the simulation has no watches"),
             method => panic!("the simulated etcd does not support {method}"),
         }
         let bytes =
