@@ -141,7 +141,9 @@ pub fn outline(transcript: &str) -> Vec<String> {
         } else if let Some(code) = line.strip_prefix("> exit ") {
             let verdict = screen::last_verdict(&output).unwrap_or("no verdict");
             let is_warning = verdict == "HEALTHY" && command.contains("etcd-health") && code == "3";
-            let name = Vec::from_iter(command.split(' ').take_while(|it| !it.starts_with('-')));
+            // The id of a run begins with its time.
+            let is_name = |word: &&str| word.starts_with(char::is_alphabetic);
+            let name = Vec::from_iter(command.split(' ').take_while(is_name));
             let code = if is_warning { "0" } else { code };
             outline.push(format!("{}: {verdict}, exit {code}", name.join(" ")));
         } else if line.starts_with("> result") {

@@ -148,7 +148,7 @@ impl Undeletion {
         {
             let name = ObjectKey::cluster_wide(ResourceName::DEFINITIONS, key.resource.as_str());
             let definition = self.api.object(&name, "apiextensions.k8s.io/v1").await?;
-            let definition = Some(definition.body()).filter(|_| definition.is_success());
+            let definition = definition.is_success().then_some(definition.body());
             let served = &kind.api_version;
             if !recreation::keeps_its_meaning(key, &object, definition) {
                 return Ok(Creation::Rejected(format!(

@@ -133,7 +133,7 @@ impl Undeletion {
                 .of(&key.resource)
                 .map_or(old.api_version(), |it| &it.api_version);
             let present = self.api.object(key, version).await?;
-            let present = Some(present.body().clone()).filter(|_| present.is_success());
+            let present = present.is_success().then(|| present.body().clone());
             match present.and_then(|it| recreation::replacement(key, old, it)) {
                 Some(replacement) => {
                     replaced.push(key);
