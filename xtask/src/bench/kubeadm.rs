@@ -1,32 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::process::ExitCode;
-use std::time::{Duration, Instant};
+//! A health check from a kubeconfig, and a replacement and a recovery over ssh, on kubeadm nodes.
 
-use base::error::ShownError;
-use cli::output::Printer;
 use lab::fault::Fault;
 use lab::{Lab, LabSpec, PATIENCE, Run, until};
 
-use super::health::{Programs, compare};
-use super::outage::{NO_QUORUM, WORKING, is_within, measure, wait_for_calm, wait_for_no_leader};
+use super::harness::{Cost, Harness, Measure as _, Outcome, labs, time};
+use super::outage::{check, healthy, wait_for_calm};
 use super::recover::recover;
-use super::times::{Times, line, row, seconds};
-
-const MAX_UNTIL_WRITABLE: Duration = Duration::from_secs(10);
-const MAX_RECOVERY: Duration = Duration::from_secs(27);
-
-/// Arguments of `bench kubeadm`.
-#[derive(Debug, clap::Args)]
-pub struct BenchKubeadm {
-    /// How many times to measure the health check
-    #[arg(long, default_value_t = 10, value_name = "N",
-        value_parser = clap::value_parser!(u32).range(1..))]
-    runs: u32,
-    /// Skip the replacement and its script, which take several minutes
-    #[arg(long)]
-    no_replacement: bool,
-}
 
 /// The manual procedure, run as root on the failed node. Arguments: etcdctl, the URL of a healthy
 /// member, and the name and peer URL of the failed one.
@@ -47,161 +28,86 @@ sed -i "s|--initial-cluster=.*|--initial-cluster=$members|" etcd.yaml
 mv etcd.yaml manifests
 "#;
 
-impl BenchKubeadm {
-    /// Measures a health check from a kubeconfig, and a replacement and a recovery over ssh.
-    pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
-        let programs = Programs::built();
-        programs.announce(printer);
-        let lab = Lab::up(LabSpec::kubeadm(format!("bench-{}", std::process::id())))?;
-        let measured = self
-            .health(&lab, &programs, printer)
-            .and_then(|fast| {
-                Ok((self.no_replacement || replacement(&lab, &programs, printer)?) && fast)
-            })
-            .map_err(ShownError::from)
-            .and_then(|fast| Ok(outage(&lab, &programs, printer)? && fast));
-        lab.down()?;
-        Ok(programs.exit_code(measured?))
-    }
-
-    fn health(&self, lab: &Lab, programs: &Programs, printer: Printer) -> lab::Result<bool> {
-        let files = [
-            ("cacert", "ca.crt"),
-            ("cert", "server.crt"),
-            ("key", "server.key"),
-        ];
-        let flags = files.map(|(flag, file)| format!("--{flag}=/etc/kubernetes/pki/etcd/{file}"));
-        let binary = programs.folder.join("kubectl-etcd_health");
-        let mut check = lab::user_command(binary, &lab.folder().join("bench-home"));
-        wait_for_calm(
-            check.arg("-ojson").env("KUBECONFIG", lab.kubeconfig()),
-            printer,
-        );
-        let (mut ours, mut peer) = (Times::default(), Times::default());
-        for _ in 0..self.runs {
-            ours.add(Some(time(
-                plugin(lab, programs, "health").arg("--fail-on=degraded"),
-            )?));
-            let exec = lab
-                .kubectl()?
-                .args(["-n", "kube-system", "exec", "etcd-n1", "--"]);
-            peer.add(Some(time(
-                exec.args(["etcdctl", "endpoint", "status"]).args(&flags),
-            )?));
-        }
-        printer.data(&line(["seconds", "median", "min", "max"]));
-        printer.data(&row("health from a kubeconfig", &ours, seconds));
-        printer.data(&row("kubectl exec etcdctl", &peer, seconds));
-        Ok(compare(ours.median(), peer.median(), 2.5, printer))
-    }
+pub fn run(bench: &mut Harness) -> Outcome {
+    let lab = labs::start(bench, LabSpec::kubeadm("bench"))?;
+    health(bench, &lab)?;
+    replacement(bench, &lab)?;
+    outage(bench, &lab)
 }
 
-fn replacement(lab: &Lab, programs: &Programs, printer: Printer) -> lab::Result<bool> {
-    let ours = repair(
-        lab,
-        plugin(lab, programs, "replace").args(["node", "n2", "--ssh", "ubuntu@{address}", "--yes"]),
-    )?;
-    printer.data(&line(["replacement over ssh", &seconds(ours)]));
+fn health(bench: &Harness, lab: &Lab) -> Outcome {
+    let pki = "/etc/kubernetes/pki/etcd";
+    let exec = format!(
+        "-n kube-system exec etcd-n1 -- etcdctl endpoint status \
+         --cacert={pki}/ca.crt --cert={pki}/server.crt --key={pki}/server.key"
+    );
+    wait_for_calm(bench, &mut bench.health("-ojson"))?;
+    let names = ["health from a kubeconfig", "kubectl exec etcdctl"];
+    let [ours, peer] = bench.medians(10, names, || {
+        let ours = bench.health("--fail-on=degraded").timed()?;
+        Ok([ours, time(|| Ok(lab.kubectl_with(exec.split(' ')).ok()?))?])
+    })?;
+    bench.ratio(&ours, &peer, 2.5);
+    Ok(())
+}
+
+fn replacement(bench: &Harness, lab: &Lab) -> Outcome {
+    let mut plugin = bench.replace("node n2 --ssh ubuntu@{address} --yes");
+    let ours = repair(lab, || plugin.timed())?;
+    bench.figure("replacement over ssh, s", ours.seconds);
     lab.heal()?;
     let etcdctl = lab.binaries().etcdctl.display().to_string();
     let script = Run::new(lab.ssh().wrapper_folder.join("ssh"))
-        .args([
-            "ubuntu@n2",
-            "sudo",
-            "sh",
-            "-s",
-            &base::shell::quote(&etcdctl),
-        ])
+        .args(["ubuntu@n2", "sudo sh -s", &base::shell::quote(&etcdctl)])
         .args([&lab.node(0).client_url(), "n2", &lab.node(1).peer_url()])
         .input(MANUAL_STEPS);
-    let manual = repair(lab, script)?;
-    printer.data(&line(["the same steps as a script", &seconds(manual)]));
-    Ok(compare(ours, manual, 1.0, printer))
+    let manual = repair(lab, || Ok(script.ok()?))?;
+    bench.figure("the same steps as a script, s", manual.seconds);
+    bench.ratio(&ours, &manual, 1.0);
+    Ok(())
 }
 
-/// Corrupts two of the three databases, checks the cluster, and recovers it.
-fn outage(lab: &Lab, programs: &Programs, printer: Printer) -> Result<bool, ShownError> {
-    let over_ssh = |name: &str, host: &str| {
-        let binary = programs.folder.join(format!("kubectl-etcd_{name}"));
-        let mut command = lab::user_command(binary, &lab.folder().join("bench-home"));
-        command
-            .env("PATH", search_path(lab))
-            .env("KUBECONFIG", lab.kubeconfig());
-        command.args(if name == "health" {
-            &["-ojson"][..]
-        } else {
-            &["recover", "--yes"]
-        });
-        command.arg(format!("--ssh=ubuntu@{host}"));
-        command
-    };
-    let first = lab.node(0).address.to_string();
-    let mut checks = Vec::new();
-    for (name, host) in [("one named", first.as_str()), ("{address}", "{address}")] {
-        let mut check = over_ssh("health", host);
-        let healthy = measure(
-            &format!("ssh, {name}, healthy"),
-            &mut check,
-            WORKING,
-            printer,
-        )?;
-        checks.push((name, check, healthy));
-    }
-    let fault = Fault::named("multiref")?;
-    for node in [1, 2] {
-        fault.apply(lab, lab.node(node))?;
-    }
-    wait_for_no_leader(|| lab.etcdctl_on([lab.node(0)]))?;
-    let mut is_met = true;
-    for (name, mut check, healthy) in checks {
-        let broken = measure(
-            &format!("ssh, {name}, two crashing"),
-            &mut check,
-            NO_QUORUM,
-            printer,
-        )?;
-        is_met &= is_within(broken, 2 * healthy, printer);
-    }
-    let (times, _) = recover(over_ssh("replace", &first), printer)?;
-    printer.data(&format!("recovery over ssh: {times}"));
-    is_met &= is_within(times.writable, MAX_UNTIL_WRITABLE, printer);
-    Ok(is_within(times.total, MAX_RECOVERY, printer) && is_met)
-}
-
-/// Breaks n2 and waits until it is NotReady. Returns the time from the start of `command` until
+/// Breaks n2 and waits until it is NotReady. Returns the time from the start of `work` until
 /// the node is Ready and all members are healthy.
-fn repair(lab: &Lab, command: Run) -> lab::Result<Duration> {
+fn repair<T>(lab: &Lab, work: impl FnOnce() -> Outcome<T>) -> Outcome<Cost> {
     let wait_for = |status: &str| {
+        let condition = format!("--for=condition=Ready={status}");
         until(&format!("Ready={status} on n2"), 3 * PATIENCE, || {
-            let condition = format!("--for=condition=Ready={status}");
-            let waited = lab
-                .kubectl()
-                .and_then(|kubectl| kubectl.args(["wait", "node/n2", &condition]).ok());
-            waited.map_err(|error| error.to_string())
+            lab.kubectl_with(["wait", "node/n2", &condition]).attempt()
         })
     };
     lab.break_(Fault::named("multiref")?, 1)?;
     wait_for("Unknown")?;
-    let start = Instant::now();
-    command.ok()?;
-    wait_for("True")?;
-    lab.wait_healthy(PATIENCE)?;
-    Ok(start.elapsed())
+    time(|| {
+        work()?;
+        wait_for("True")?;
+        Ok(lab.wait_healthy(PATIENCE)?)
+    })
 }
 
-fn plugin(lab: &Lab, programs: &Programs, name: &str) -> Run {
-    Run::new(programs.folder.join(format!("kubectl-etcd_{name}")))
-        .without_env("")
-        .env("PATH", search_path(lab))
-        .env("HOME", lab.folder().join("bench-home"))
-        .env("KUBECONFIG", lab.kubeconfig())
-}
-
-fn search_path(lab: &Lab) -> String {
-    format!("{}:/usr/bin:/bin", lab.ssh().wrapper_folder.display())
-}
-
-fn time(command: Run) -> lab::Result<Duration> {
-    let start = Instant::now();
-    command.ok().map(|_| start.elapsed())
+/// Corrupts two of the three databases, checks the cluster, and recovers it.
+fn outage(bench: &Harness, lab: &Lab) -> Outcome {
+    let first = lab.node(0).address.to_string();
+    let mut checks = Vec::new();
+    for (name, host) in [("ssh, one named", &*first), ("ssh, {address}", "{address}")] {
+        let mut command = bench.health(&format!("-ojson --ssh=ubuntu@{host}"));
+        checks.push((name, healthy(bench, name, &mut command)?, command));
+    }
+    for node in [1, 2] {
+        Fault::named("multiref")?.apply(lab, lab.node(node))?;
+    }
+    labs::wait_for_no_leader(|| lab.etcdctl_at(0))?;
+    for (name, healthy, mut command) in checks {
+        let name = format!("{name}, two crashing");
+        let broken = check(bench, &name, &mut command, &["quorum-lost"])?;
+        bench.ratio(&broken, &healthy, 2.0);
+    }
+    let [writable, done] = recover(bench, &format!("--ssh=ubuntu@{first}"))?;
+    bench.target(
+        "recovery over ssh until writes work, s",
+        writable.seconds,
+        10.0,
+    );
+    bench.target("the whole recovery, s", done.seconds, 27.0);
+    Ok(())
 }

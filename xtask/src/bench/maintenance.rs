@@ -1,192 +1,115 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::path::Path;
-use std::process::ExitCode;
+//! `snapshot` and `defrag` beside etcdctl's commands, on the same data.
+
 use std::time::{Duration, Instant};
 
-use base::error::ShownError;
-use cli::output::Printer;
 use jiff::Timestamp;
-use lab::{Lab, Writers};
+use lab::{Lab, User, Writers};
 use serde_json::Value;
 
-use super::filler;
-use super::health::{Programs, met, with_lab};
-use super::memory::peak_megabytes;
-use super::replace::{fresh, load};
+use super::harness::{Cost, Harness, Measure as _, Memory, Outcome, data, ensure, labs, time};
 
-const MAX_SNAPSHOT_RATIO: f64 = 1.1;
-const MAX_MEMORY_MB: u64 = 100;
-const MAX_DEFRAG_RATIO: f64 = 1.3;
-const MAX_GAP_SECONDS: f64 = 1.0;
-const PATIENCE: Duration = Duration::from_secs(600);
+/// A time in which no member acknowledged a write: its end, and its length in seconds.
+type Gap = (Timestamp, f64);
 
-/// Arguments of `bench maintenance`.
-#[derive(Debug, clap::Args)]
-pub struct BenchMaintenance {
-    /// Size of the database; below 100, defrag finds nothing worth reclaiming
-    #[arg(long, default_value = "1000", value_name = "MB", value_parser = clap::value_parser!(u64).range(100..))]
-    megabytes: u64,
+pub fn run(bench: &mut Harness, megabytes: u64) -> Outcome {
+    ensure!(
+        megabytes >= 100,
+        "below 100 MB, defrag finds nothing to reclaim"
+    );
+    let filled = data::filled(bench, megabytes)?;
+    let lab = labs::docker(bench, "sid")?;
+    bench.user.access = lab.endpoint_flags().join(" ");
+    bench.heading(&format!("{megabytes} MB, etcd {}", lab.etcd_version()));
+
+    data::restore(&lab, &filled)?;
+    let [peer, ours] = bench.medians(1, ["etcdctl snapshot save", "snapshot"], || {
+        let peer = labs::save(lab.etcdctl_at(0), &bench.user.file("theirs.db"))?;
+        let ours = bench
+            .replace("snapshot ours.db")
+            .watched(Memory::Resident, &[0])?;
+        data::empty(bench.user.home.path())?;
+        Ok([peer, ours])
+    })?;
+    bench.ratio(&ours, &peer, 1.1);
+    bench.target("peak memory, MB", ours.megabytes, 100.0);
+
+    free_most(&lab)?;
+    let mut defrag = bench.replace("defrag --yes");
+    let (mut ours, our_gaps) = while_writing(&lab, || defrag.timed())?;
+    let (began, saved) = snapshot_step(&bench.user).ok_or("defrag found nothing to do")?;
+    ours.seconds -= saved.duration_since(began).as_secs_f64();
+    data::restore(&lab, &filled)?;
+    free_most(&lab)?;
+    let defrag = labs::patient(lab.etcdctl_at(0)).args(["defrag", "--cluster"]);
+    let (peer, their_gaps) = while_writing(&lab, || time(|| Ok(defrag.ok()?)))?;
+    bench.figure("defrag without its snapshot, s", ours.seconds);
+    bench.figure("etcdctl defrag --cluster, s", peer.seconds);
+    bench.ratio(&ours, &peer, 1.3);
+
+    // The snapshot is written to the members' own disk here, which a workstation's is not.
+    let (saving, after) = our_gaps.split_at(our_gaps.partition_point(|(end, _)| *end <= saved));
+    let longest = |gaps: &[Gap]| gaps.iter().map(|gap| gap.1).fold(0.0, f64::max);
+    bench.target("longest gap between writes, s", longest(after), 1.0);
+    bench.figure("the same during its snapshot, s", longest(saving));
+    bench.figure("the same with etcdctl, s", longest(&their_gaps));
+    Ok(())
 }
 
-impl BenchMaintenance {
-    /// Saves and defragments the same data with the plugin and with etcdctl.
-    pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
-        let programs = Programs::built();
-        programs.announce(printer);
-        let plugin = programs.plugin("replace")?;
-        let is_met = with_lab("sid", |lab| self.measure(lab, &plugin, printer));
-        Ok(programs.exit_code(is_met?))
+/// Frees 70% of the database, whose keys are spread over 50 namespaces.
+fn free_most(lab: &Lab) -> Outcome {
+    let etcdctl = |node| labs::patient(lab.etcdctl_at(node));
+    for namespace in 0..35 {
+        let prefix = format!("/registry/pods/ns-{namespace}/");
+        etcdctl(0).args(["del", "--prefix", &prefix]).ok()?;
     }
-
-    fn measure(&self, lab: Lab, plugin: &Path, printer: Printer) -> Result<bool, ShownError> {
-        let filled = filler::filled(filler::DIRECTORY, self.megabytes, printer)?;
-        let home = lab.folder().join("bench-home");
-        fresh(&home)?;
-        let ours = |words: &[&str]| {
-            let mut command = lab::user_command(plugin, &home);
-            peak_megabytes(
-                command
-                    .current_dir(&home)
-                    .args(words)
-                    .args(lab.endpoint_flags()),
-            )
-            .map_err(|error| ShownError::failed(format!("`{}` failed", words[0])).caused_by(error))
-        };
-        let theirs = |words: &[&str]| {
-            let run = lab.etcdctl_on([lab.node(0)]).dir(&home).within(PATIENCE);
-            Ok::<_, ShownError>(run.arg("--command-timeout=10m").args(words).ok()?)
-        };
-        let free_most = || {
-            // The filler spreads its keys over 50 namespaces.
-            for namespace in 0..35 {
-                theirs(&[
-                    "del",
-                    &format!("/registry/pods/ns-{namespace}/"),
-                    "--prefix",
-                ])?;
-            }
-            let read = theirs(&["put", "x", "x", "-wjson"])?;
-            let read: Value = serde_json::from_str(&read).unwrap_or_default();
-            // A member responds when it has finished the compaction, even if it rejects the repeat.
-            for node in lab.members() {
-                let compact = [
-                    "compact",
-                    "--physical",
-                    &read["header"]["revision"].to_string(),
-                ];
-                let run = lab.etcdctl_on([node]).within(PATIENCE);
-                run.arg("--command-timeout=10m").args(compact).done()?;
-            }
-            theirs(&["put", "x", "x"])
-        };
-
-        load(&lab, &filled)?;
-        let (plain, _) = timed(|| theirs(&["snapshot", "save", "theirs.db"]))?;
-        let (verified, memory) = timed(|| ours(&["snapshot", "ours.db"]))?;
-        fresh(&home)?;
-        free_most()?;
-        let (with_snapshot, our_gaps) = while_writing(&lab, || ours(&["defrag", "--yes"]))?;
-        let (began, saved) =
-            snapshot_step(&home).ok_or_else(|| ShownError::failed("defrag found nothing to do"))?;
-        let stepwise = with_snapshot - saved.duration_since(began).as_secs_f64();
-        // The snapshot is written to the members' own disk here, which a workstation's is not.
-        let our_gap = longest(our_gaps.iter().filter(|(end, _)| *end > saved));
-        let snapshot_gap = longest(our_gaps.iter().filter(|(end, _)| *end <= saved));
-        load(&lab, &filled)?;
-        free_most()?;
-        let (at_once, their_gaps) = while_writing(&lab, || theirs(&["defrag", "--cluster"]))?;
-        let their_gap = longest(their_gaps.iter());
-
-        let (snapshot, defrag) = (verified / plain, stepwise / at_once);
-        let results = [
-            (
-                format!(
-                    "snapshot {verified:.1} s, etcdctl {plain:.1} s: ratio {snapshot:.2}, target at most {MAX_SNAPSHOT_RATIO}"
-                ),
-                snapshot <= MAX_SNAPSHOT_RATIO,
-            ),
-            (
-                format!("its peak memory {memory} MB, target under {MAX_MEMORY_MB}"),
-                memory < MAX_MEMORY_MB,
-            ),
-            (
-                format!(
-                    "defrag without its snapshot {stepwise:.1} s, etcdctl {at_once:.1} s: ratio {defrag:.2}, target at most {MAX_DEFRAG_RATIO}"
-                ),
-                defrag <= MAX_DEFRAG_RATIO,
-            ),
-            (
-                format!(
-                    "longest gap between writes {our_gap:.2} s ({snapshot_gap:.2} s during the snapshot), with etcdctl {their_gap:.2} s, target under {MAX_GAP_SECONDS} s"
-                ),
-                our_gap < MAX_GAP_SECONDS,
-            ),
-        ];
-        printer.data(&format!(
-            "{} MB, etcd {}",
-            self.megabytes,
-            lab.etcd_version()
-        ));
-        for (line, is_met) in &results {
-            printer.data(&format!("{line}: {}", met(*is_met)));
-        }
-        Ok(results.iter().all(|(_, is_met)| *is_met))
+    let written: Value = etcdctl(0).args(["put", "x", "x", "-wjson"]).ok()?.parse()?;
+    let revision = written["header"]["revision"].to_string();
+    // A member responds when it has finished the compaction, even if it rejects the repeat.
+    for node in 0..lab.members().len() {
+        etcdctl(node)
+            .args(["compact", "--physical", &revision])
+            .done()?;
     }
+    etcdctl(0).args(["put", "x", "x"]).ok()?;
+    Ok(())
 }
 
-fn timed<T>(work: impl FnOnce() -> Result<T, ShownError>) -> Result<(f64, T), ShownError> {
-    let began = Instant::now();
-    let result = work()?;
-    Ok((began.elapsed().as_secs_f64(), result))
-}
-
-/// A time in which no member acknowledged a write: its end and its length.
-type Gap = (Timestamp, Duration);
-
-fn longest<'a>(gaps: impl Iterator<Item = &'a Gap>) -> f64 {
-    let lengths = gaps.map(|(_, length)| *length);
-    lengths.max().unwrap_or_default().as_secs_f64()
-}
-
-/// The duration of `work`, and the gaps between writes meanwhile. Each member
-/// has its own client, so that the one which is paused does not hide the others.
-fn while_writing<T: Send>(
+/// Runs `work`, and also returns the gaps between writes meanwhile. Each member has its own client,
+/// so that the one which is paused does not hide the others.
+fn while_writing(
     lab: &Lab,
-    work: impl FnOnce() -> Result<T, ShownError> + Send,
-) -> Result<(f64, Vec<Gap>), ShownError> {
-    let tls = [lab.ca(), lab.client_cert(), lab.client_key()];
-    let start =
-        |node: &lab::Node| Writers::start(&[node.client_url()], &tls, 1, Duration::from_millis(50));
-    let writers: Vec<_> = lab.members().iter().map(start).collect::<Result<_, _>>()?;
+    work: impl FnOnce() -> Outcome<Cost> + Send,
+) -> Outcome<(Cost, Vec<Gap>)> {
+    let (tls, pause) = (labs::client_files(lab), Duration::from_millis(50));
+    let mut writers = Vec::new();
+    for node in lab.members() {
+        writers.push(Writers::start(&[node.client_url()], &tls, 1, pause)?);
+    }
     std::thread::scope(|scope| {
-        let worker = scope.spawn(|| timed(work));
+        let worker = scope.spawn(work);
         let (mut count, mut last, mut gaps) = (0, Instant::now(), Vec::new());
         while !worker.is_finished() {
             std::thread::sleep(Duration::from_millis(10));
-            gaps.push((Timestamp::now(), last.elapsed()));
+            gaps.push((Timestamp::now(), last.elapsed().as_secs_f64()));
             let now = writers.iter().map(Writers::acknowledged).sum();
             if now > count {
                 (count, last) = (now, Instant::now());
             }
         }
-        let (seconds, _) = worker
-            .join()
-            .map_err(|_| ShownError::failed("the command was aborted"))??;
-        Ok((seconds, gaps))
+        Ok((worker.join().map_err(|_| "the work panicked")??, gaps))
     })
 }
 
 /// When the snapshot step began and ended, according to the only journal.
-fn snapshot_step(home: &Path) -> Option<(Timestamp, Timestamp)> {
-    let mut runs = std::fs::read_dir(home.join(".local/state/kubectl-etcd/replace")).ok()?;
-    let journal =
-        runs.find_map(|run| std::fs::read_to_string(run.ok()?.path().join("journal.jsonl")).ok())?;
-    let mut times = journal.lines().filter_map(|line| {
-        let entry = serde_json::from_str::<Value>(line)
-            .ok()
-            .filter(|entry| entry["step"] == "snapshot")?;
-        entry["at"].as_str()?.parse::<Timestamp>().ok()
-    });
-    times.next().zip(times.next())
+fn snapshot_step(user: &User) -> Option<(Timestamp, Timestamp)> {
+    let mut times = Vec::new();
+    for line in user.journal().lines() {
+        let entry: Value = line.parse().ok()?;
+        if entry["step"] == "snapshot" {
+            times.push(entry["at"].as_str()?.parse().ok()?);
+        }
+    }
+    Some((*times.first()?, *times.get(1)?))
 }

@@ -1,19 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::process::{Command, ExitCode};
-use std::time::Instant;
+//! The replacement of a corrupt systemd member over ssh, beside a script.
 
-use base::error::ShownError;
-use cli::output::Printer;
-use lab::{ServiceLab, Style};
+use std::process::Command;
 
-use super::by_hand::done;
-use super::health::{Programs, compare};
-use super::times::{Times, line, row, seconds};
-
-/// The plugin may take this many times as long as the script.
-const LIMIT: f64 = 1.1;
-const TARGET: usize = 1;
+use super::harness::{Cost, Harness, Measure as _, Outcome, labs};
 
 /// The same steps without any check, in one ssh session on the broken node. `$1` is a healthy
 /// member's client URL. Like the plugin, it leaves the snapshot on the workstation.
@@ -45,53 +36,25 @@ rm -r $d /tmp/snapshot.db
 systemctl daemon-reload
 "#;
 
-/// Arguments of `bench service`.
-#[derive(Debug, clap::Args)]
-pub struct BenchService {
-    /// Size of the database
-    #[arg(long, default_value_t = 100, value_name = "MB")]
-    megabytes: u64,
-    /// Replacements by each of the two, which take turns
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
-    runs: u32,
-}
-
-impl BenchService {
-    /// Replaces a corrupt systemd member over ssh, with the plugin and with a script.
-    pub fn run(self, printer: Printer) -> Result<ExitCode, ShownError> {
-        let programs = Programs::built();
-        let binary = programs.plugin("replace")?;
-        programs.announce(printer);
-        let lab = ServiceLab::up("bench", &[Style::Etcdadm; 3])?;
-        for key in 0..self.megabytes {
-            lab.etcdctl(0)
-                .args(["put", &format!("/bench/{key}")])
-                .input(vec![b'x'; 1_000_000])
-                .ok()?;
-        }
-        let node = lab.node(TARGET).name.as_str();
-        let mut plugin = lab::user_command(binary, &lab.directory().join("home"));
-        plugin.args(["node", node, "--ssh", node, "--yes"]);
-        let remote = base::shell::join(["sh", "-c", SCRIPT, "sh", &lab.node(0).client_url()]);
-        let mut script = Command::new("sh");
-        script
-            .args(["-c", "ssh \"$0\" \"$1\" >snapshot.db", node, &remote])
-            .current_dir(lab.directory());
-
-        let (mut ours, mut theirs) = (Times::default(), Times::default());
-        for _ in 0..self.runs {
-            for (command, times) in [(&mut plugin, &mut ours), (&mut script, &mut theirs)] {
-                lab.corrupt(TARGET)?;
-                let began = Instant::now();
-                done(command.env("PATH", lab.search_path()))?;
-                times.add(Some(began.elapsed()));
-                lab.wait_healthy()?;
-            }
-        }
-        printer.data(&line(["seconds", "median", "min", "max"]));
-        printer.data(&row("kubectl etcd-replace", &ours, seconds));
-        printer.data(&row("script without checks", &theirs, seconds));
-        let is_met = compare(ours.median(), theirs.median(), LIMIT, printer);
-        Ok(programs.exit_code(is_met))
+pub fn run(bench: &mut Harness, megabytes: u64) -> Outcome {
+    let lab = labs::systemd(bench)?;
+    for key in 0..megabytes {
+        let put = lab.etcdctl(0).args(["put", &format!("/bench/{key}")]);
+        put.input(vec![b'x'; 1_000_000]).ok()?;
     }
+    let mut plugin = bench.replace("node n2 --ssh n2 --yes");
+    let remote = base::shell::join(["sh", "-c", SCRIPT, "sh", &lab.node(0).client_url()]);
+    let mut script = bench.user.shell("ssh n2 \"$0\" >snapshot.db");
+    script.arg(remote);
+    let repair = |command: &mut Command| -> Outcome<Cost> {
+        lab.corrupt(1)?;
+        let cost = command.timed()?;
+        lab.wait_healthy()?;
+        Ok(cost)
+    };
+    let round = || Ok([repair(&mut plugin)?, repair(&mut script)?]);
+    let [ours, peer] =
+        bench.medians(3, ["kubectl etcd-replace", "script without checks"], round)?;
+    bench.ratio(&ours, &peer, 1.1);
+    Ok(())
 }
