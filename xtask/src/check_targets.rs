@@ -7,8 +7,9 @@ use base::error::ShownError;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use cli::output::Printer;
+use lab::helper_build::is_installed;
 
-use crate::dist::{is_installed, package, platform};
+use crate::dist::{package, platform};
 
 /// `cargo xtask check-targets`
 #[derive(Args, Debug)]

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use base::error::ShownError;
 use cli::output::Printer;
 use lab::fault::Fault;
-use lab::{Lab, Node};
+use lab::{Lab, LabError, Node};
 
 /// How much of a log a fixture keeps.
 const LINES: usize = 60;
@@ -32,7 +32,7 @@ pub fn record(
         Fault::named(name)?;
     }
     let folder = folder.join(lab.etcd_version());
-    fs::create_dir_all(&folder).map_err(|error| cannot_write(&folder, error))?;
+    fs::create_dir_all(&folder).map_err(LabError::file("write", &folder))?;
     if only.is_empty() {
         save(&folder.join("healthy.log"), lab.node(TARGET))?;
     }
@@ -74,7 +74,7 @@ fn save(path: &Path, node: &Node) -> Result<(), ShownError> {
         return Ok(());
     }
     let log = node.etcd_log(FAR)?;
-    fs::write(path, excerpt(&log)).map_err(|error| cannot_write(path, error))
+    Ok(fs::write(path, excerpt(&log)).map_err(LabError::file("write", path))?)
 }
 
 /// The last lines, or those around the last panic if it lies further back.
@@ -93,8 +93,4 @@ fn excerpt(log: &str) -> String {
         .take(LINES)
         .map(|line| format!("{line}\n"))
         .collect()
-}
-
-fn cannot_write(path: &Path, error: std::io::Error) -> ShownError {
-    ShownError::failed(format!("cannot write \"{}\"", path.display())).caused_by(error)
 }

@@ -59,12 +59,10 @@ mod tests {
 
     #[test]
     fn the_same_entries_in_any_order_are_the_same_bytes() {
-        let folder = std::env::temp_dir().join(format!("kubectl-etcd-tar-{}", std::process::id()));
-        fs::create_dir_all(&folder).unwrap();
-        let (one, two) = (folder.join("1"), folder.join("2"));
+        let folder = tempfile::tempdir().unwrap();
+        let [one, two] = ["1", "2"].map(|name| folder.path().join(name));
         write(&one, vec![entry("b", true), entry("a", false)]).unwrap();
         write(&two, vec![entry("a", false), entry("b", true)]).unwrap();
         assert_eq!(fs::read(one).unwrap(), fs::read(two).unwrap());
-        fs::remove_dir_all(folder).unwrap();
     }
 }

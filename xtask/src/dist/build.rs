@@ -5,6 +5,7 @@ use std::process::Command;
 
 use base::error::ShownError;
 use cli::output::Printer;
+use lab::helper_build::is_installed;
 
 use super::package;
 
@@ -51,7 +52,7 @@ pub fn compiler() -> Result<String, ShownError> {
 
 fn rustc_says(find: impl Fn(&str) -> Option<&str>) -> Result<String, ShownError> {
     let failed = || ShownError::failed("cannot read the version and host target from `rustc -vV`");
-    let output = Command::new("rustc")
+    let output = Command::new(std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into()))
         .arg("-vV")
         .output()
         .map_err(|error| failed().caused_by(error))?;
@@ -60,14 +61,6 @@ fn rustc_says(find: impl Fn(&str) -> Option<&str>) -> Result<String, ShownError>
         .find_map(find)
         .map(str::to_owned)
         .ok_or_else(failed)
-}
-
-/// Whether the standard library for a target is there.
-pub fn is_installed(triple: &str) -> bool {
-    Command::new("rustc")
-        .args(["--print", "target-libdir", "--target", triple])
-        .output()
-        .is_ok_and(|output| Path::new(String::from_utf8_lossy(&output.stdout).trim()).is_dir())
 }
 
 /// Builds the release programs for a target, beneath `target_dir`; returns their folder.

@@ -97,7 +97,7 @@ fn root() -> Result<PathBuf, ShownError> {
     root.canonicalize().map_err(|error| unusable(&root, error))
 }
 
-fn unusable(path: &Path, error: std::io::Error) -> ShownError {
+pub(super) fn unusable(path: &Path, error: std::io::Error) -> ShownError {
     ShownError::failed(format!("\"{}\" cannot be read or written", path.display())).caused_by(error)
 }
 

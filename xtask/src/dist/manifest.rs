@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use base::error::ShownError;
 
 use super::checksums::sha256;
+use super::command::unusable;
 use super::package::{self, Package};
 use super::platform;
 
@@ -44,10 +45,6 @@ pub fn write(
         written.push(path);
     }
     Ok(written)
-}
-
-fn unusable(path: &Path, error: std::io::Error) -> ShownError {
-    ShownError::failed(format!("\"{}\" cannot be read or written", path.display())).caused_by(error)
 }
 
 /// The template's comment lines say how it is used and are left out.

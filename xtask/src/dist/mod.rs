@@ -16,5 +16,5 @@ pub mod package;
 pub mod platform;
 mod sbom;
 
-pub use build::{build, host, is_installed};
+pub use build::{build, host};
 pub use command::Dist;

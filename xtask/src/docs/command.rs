@@ -132,7 +132,8 @@ mod tests {
 
     #[test]
     fn a_changed_a_missing_and_a_stale_page_are_noticed_and_put_right() {
-        let root = std::env::temp_dir().join(format!("kubectl-etcd-docs-{}", std::process::id()));
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path();
         let pages: Vec<Page> = ["same", "changed", "missing"]
             .map(|name| Page::new("docs/reference/catalogue", name, name.to_owned()))
             .into();
@@ -141,14 +142,13 @@ mod tests {
         for (name, text) in [("same", "same"), ("changed", "other"), ("stale", "old")] {
             fs::write(folder.join(name), text).unwrap();
         }
-        let differing = out_of_step(&root, &pages).unwrap();
+        let differing = out_of_step(root, &pages).unwrap();
         assert_eq!(
             shown(&differing),
             "docs/reference/catalogue/changed, docs/reference/catalogue/missing, docs/reference/catalogue/stale"
         );
-        write(&root, &pages, &differing).unwrap();
-        assert!(out_of_step(&root, &pages).unwrap().is_empty());
+        write(root, &pages, &differing).unwrap();
+        assert!(out_of_step(root, &pages).unwrap().is_empty());
         assert!(!folder.join("stale").exists());
-        fs::remove_dir_all(root).unwrap();
     }
 }

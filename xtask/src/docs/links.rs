@@ -6,17 +6,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 fn pages_in(directory: &Path) -> Vec<PathBuf> {
-    let paths = fs::read_dir(directory)
-        .unwrap()
-        .map(|entry| entry.unwrap().path());
-    paths
-        .flat_map(|path| {
-            if path.is_dir() {
-                pages_in(&path)
-            } else {
-                vec![path]
-            }
-        })
+    let files = walkdir::WalkDir::new(directory).into_iter();
+    files
+        .map(|entry| entry.unwrap().into_path())
         .filter(|path| path.extension().is_some_and(|extension| extension == "md"))
         .collect()
 }

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 /// What cargo-fuzz passes as well. All of it is there in a stable compiler; only a sanitizer
 /// would need a nightly one, and there is no unsafe code in the readers for it to watch.
@@ -17,7 +16,7 @@ const FLAGS: &[&str] = &[
 
 /// Builds the targets and gives the folder they are in.
 pub fn build(root: &Path) -> Result<PathBuf, String> {
-    let host = host()?;
+    let host = crate::dist::host().map_err(|error| error.one_line())?;
     let target_dir = root.join("target/fuzz/build");
     let built = crate::cargo::cargo()
         .args(["build", "--release", "--locked", "--manifest-path"])
@@ -34,17 +33,4 @@ pub fn build(root: &Path) -> Result<PathBuf, String> {
         );
     }
     Ok(target_dir.join(host).join("release"))
-}
-
-fn host() -> Result<String, String> {
-    let rustc = std::env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
-    let said = Command::new(rustc)
-        .arg("-vV")
-        .output()
-        .map_err(|error| error.to_string())?;
-    String::from_utf8_lossy(&said.stdout)
-        .lines()
-        .find_map(|line| line.strip_prefix("host: "))
-        .map(str::to_owned)
-        .ok_or_else(|| "rustc did not report its host target".to_owned())
 }
