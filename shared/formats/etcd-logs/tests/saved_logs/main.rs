@@ -3,27 +3,18 @@
 //! Logs as people save them: wrapped, exported, reordered, mixed and truncated.
 #![allow(clippy::unwrap_used)] // also in helper functions
 
-mod alarms;
-mod causes;
-mod details;
-mod evidence;
-mod excerpts;
-mod failures;
+mod examples;
 mod general_causes;
 mod limits;
-mod members;
-mod order;
-mod other_programs;
 mod pastes;
 mod properties;
 mod shapes;
-mod slow_requests;
 mod start_errors;
-mod states;
-mod traces;
+mod workloads;
 
 use etcd_logs::{
     LogDiagnosis, LogError, LogFile, MemberLog, MemberState, SavedLogs, Verdict, catalogue,
+    report_text,
 };
 
 /// A log that a real etcd wrote.

@@ -36,9 +36,3 @@ fn a_changed_address_can_be_broken_at_any_space() {
         assert_eq!(cause(&diagnose(&log)), "address-changed", "{log}");
     }
 }
-
-#[test]
-fn an_error_in_etcds_own_wording_needs_no_header() {
-    let found = diagnose(r#"tls: "10.0.0.7" does not match any of DNSNames ["m1"]"#);
-    assert_eq!(cause(&found), "tls-san");
-}

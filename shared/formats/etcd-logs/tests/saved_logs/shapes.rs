@@ -237,36 +237,6 @@ fn truncated_lines_give_what_is_left_and_are_reported() {
 }
 
 #[test]
-fn a_mostly_unrecognized_log_is_never_sound() {
-    let noise = "lvl:W ~ the disk is slow\n".repeat(9);
-    let found = diagnose(ready(0) + &noise);
-    assert_eq!(found.verdict.exit_code(), 1);
-    assert!(etcd_logs::report_text(&found, "x").contains("recognized 1 of 10 lines"));
-    assert_eq!(cause(&diagnose(crash(0) + &noise)), "wal-snap");
-    for other in [
-        "2027/03/03 04:05:06 [notice] 1#1: start worker\n",
-        "{\"kind\":\"Pod\"}\n",
-    ] {
-        assert!(matches!(read(other), Err(LogError::NotALog { .. })));
-    }
-}
-
-#[test]
-fn other_programs_in_a_journal_are_ignored() {
-    let log = [
-        &format!("etcd[7]: {}", ready(0)),
-        "cron[8]: /root/job: permission denied\n",
-        "k3s[9]: E0303 04:05:06.100000 9 runtime.go:79] Observed a panic: nil map\n",
-        "k3s[9]: time=\"2027-03-03T04:05:06Z\" level=error msg=\"pull: no such host\"\n",
-        "systemd[1]: mysql.service: Failed with result 'oom-kill'.\n",
-    ];
-    assert_eq!(
-        diagnose(wrapped("Mar 03 04:05:06 @ $L", "n1", &log.concat())).verdict,
-        Verdict::Sound
-    );
-}
-
-#[test]
 fn records_are_found_when_line_breaks_are_lost() {
     for (name, expected) in [
         ("3.5.30-zap/db-multiref-m1", "db-multiref"),
