@@ -6,6 +6,7 @@
 pub mod nodes;
 mod observe;
 pub mod procedures;
+pub mod recorded;
 pub mod world;
 
 use std::collections::BTreeMap;

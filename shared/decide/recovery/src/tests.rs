@@ -382,3 +382,33 @@ fn a_running_majority_is_not_stopped_in_favor_of_a_forced_member() {
     evidence.requested_source = Some(2);
     assert_eq!(blocker(&evidence), None);
 }
+
+/// Records the refusals as the user sees them, sorted by id.
+#[test]
+fn refusals() {
+    let (intact, damaged) = (|| member(2, 50, Some(50)), || member(2, 50, None));
+    let blocker = |members: [Candidate; 3], requested_source| {
+        let mut evidence = cluster(members);
+        evidence.requested_source = requested_source;
+        evidence.blocker(/* accepts_data_loss */ false)
+    };
+    let mut foreign = damaged();
+    foreign.cluster_id = Some(ClusterId(2));
+    let access = Access {
+        is_auth_enabled: true,
+        root_users: ["root".to_owned()].into(),
+    };
+    let mut snapshot = String::new();
+    for refusal in [
+        access.refusal(&CertificateLogin::Missing),
+        blocker([intact(), damaged(), foreign], None),
+        blocker([intact(), intact(), damaged()], None),
+        blocker([member(2, 30, Some(30)), damaged(), damaged()], Some(0)),
+        blocker([damaged(), damaged(), damaged()], None),
+        blocker([intact(), unreachable(), unreachable()], None),
+    ] {
+        let refusal = refusal.unwrap();
+        snapshot += &format!("=== {}\n{}\n\n", refusal.id, refusal.to_error());
+    }
+    insta::assert_snapshot!(snapshot);
+}

@@ -6,7 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use etcd_logs::{Catalogue, Format, Project, TextKind, VersionRange, catalogue, parse_line};
+use etcd_logs::{
+    Catalogue, Format, LogFile, Project, SavedLogs, TextKind, VersionRange, catalogue, parse_line,
+    report_text,
+};
 
 const LINES: &str = include_str!("data/signature-lines.tsv");
 
@@ -323,4 +326,63 @@ fn every_remedy_fits_in_a_step_of_a_plan() {
             }
         }
     }
+}
+
+/// Records what `kubectl etcd-health logs` says about each signature, so that a change to it shows in review.
+#[test]
+fn every_signature_has_a_rendering() {
+    let catalogue = load_catalogue();
+    let mut logs = BTreeMap::<&str, Vec<String>>::new();
+    for sample in samples().into_iter().filter(|sample| sample.must_match) {
+        logs.entry(sample.id).or_default().push(sample.line + "\n");
+    }
+    // Another program's line counts only beside a failure of etcd.
+    for line in include_str!("data/general-causes.tsv").lines().skip(1) {
+        let columns = Vec::from_iter(line.split('\t'));
+        let log = format!("{}\nError: etcdserver: request timed out\n", columns[2]);
+        logs.entry(columns[0]).or_default().push(log);
+    }
+    // No single line shows these.
+    let crash = "panic: runtime error: index out of range\n\ngoroutine 1 [running]:\n\
+        go.etcd.io/bbolt.(*Cursor).search(0x1)\n";
+    for (id, log) in [
+        ("db-crash", crash),
+        ("no-quorum", include_str!("data/failures/no-leader.log")),
+        (
+            "restart-loop",
+            include_str!("data/failures/never-ready.log"),
+        ),
+        (
+            "unlisted-fatal",
+            include_str!("data/failures/silent-exit.log"),
+        ),
+    ] {
+        logs.entry(id).or_default().push(log.to_owned());
+    }
+    let mut renderings = BTreeMap::new();
+    for (id, logs) in logs {
+        let diagnoses = logs.iter().filter_map(|log| {
+            let mut saved = SavedLogs::new(catalogue);
+            saved
+                .read(LogFile::default(), &mut log.as_bytes(), &mut |_| None)
+                .ok()?;
+            Some(saved.diagnose().ok()?.remove(0).diagnosis)
+        });
+        // Only a cause is shown with its remedy, and a line can match a more precise signature too.
+        let best = diagnoses.min_by_key(|it| it.cause.as_ref().is_none_or(|cause| cause.id != id));
+        renderings.insert(id, report_text(&best.expect(id), &format!("=== {id}")));
+    }
+    let mut missing = Vec::new();
+    for signature in catalogue.signatures() {
+        let id = signature.id.as_str();
+        if !renderings
+            .get(id)
+            .is_some_and(|it| it.contains(&format!("[{id}]")))
+        {
+            missing.push(id);
+        }
+    }
+    assert!(missing.is_empty(), "no line renders {missing:?}");
+    let snapshot = Vec::from_iter(renderings.into_values()).join("\n");
+    insta::assert_snapshot!("signatures", snapshot);
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The full output for ten common findings and ten common refusals.
+//! The full output for ten common findings.
 //!
 //! The logs and the kubeadm observation were recorded in the lab. The rest is constructed. To accept
 //! a change, run this and read the diff:
@@ -11,12 +11,10 @@
 
 #![allow(clippy::unwrap_used, reason = "a panic is how a test fails")]
 
-use diagnosis::blockers::Candidate;
 use diagnosis::rules::assess;
 use diagnosis::testing::{
-    answered, cluster, crash_loop, fail_all_probes, id, isolate, listed, member_mut, now, tls,
+    answered, cluster, crash_loop, fail_all_probes, id, isolate, member_mut, now, tls,
 };
-use diagnosis::view::{ClusterView, Target};
 use health_report::{OutputFormat, ReportOptions, render};
 use jiff::SignedDuration;
 use model::{
@@ -121,52 +119,6 @@ fn long_evidence_is_cut_after_three_lines() {
     assert!(text.contains("repeated…\n"), "{text}");
 }
 
-#[test]
-fn refusals() {
-    let incident = || crashed("multiref");
-    let mut on_k3s = incident();
-    on_k3s.access.distribution = Some(model::Distribution::K3s);
-    for (id, observation) in [
-        ("target-healthy", cluster(3)),
-        ("single-member", with_member_changed(cluster(1), 1, stop)),
-        ("quorum-lost", quorum_lost()),
-        (
-            "quorum-would-be-lost",
-            with_member_changed(cluster(3), 3, stop),
-        ),
-        ("nospace", with_alarm(on_k3s, AlarmKind::NoSpace)),
-        (
-            "corrupt-survivor",
-            with_alarm(incident(), AlarmKind::Corrupt),
-        ),
-        ("hash-unequal", with_member_changed(incident(), 3, diverge)),
-        (
-            "hash-unknown",
-            with_member_changed(incident(), 3, time_out_hash),
-        ),
-        ("unstarted-member", with_unstarted_learner(incident())),
-        (
-            "survivor-force-new-cluster",
-            with_member_changed(incident(), 1, force_new_cluster),
-        ),
-    ] {
-        // etcd-n2, or the only member.
-        let member = observation.members.iter().take(2).next_back().unwrap();
-        let target = Target::new(member.listed.as_ref(), member.process.as_ref());
-        let mut refusals = Candidate::new(ClusterView::new(&observation), target).blockers();
-        refusals.sort_by_key(|refusal| refusal.id);
-        let errors: Vec<_> = refusals
-            .iter()
-            .map(|refusal| refusal.to_error().to_string())
-            .collect();
-        insta::assert_snapshot!(format!("refusal-{id}"), errors.join("\n\n"));
-        assert!(
-            refusals.iter().any(|refusal| refusal.id.to_string() == id),
-            "{id}: {errors:?}"
-        );
-    }
-}
-
 fn with_member_changed(
     mut observation: Observation,
     member: usize,
@@ -221,20 +173,11 @@ fn diverge(member: &mut MemberObservation) {
     member.hash_kv = answered(hash);
 }
 
-fn time_out_hash(member: &mut MemberObservation) {
-    member.hash_kv = Probe::failed(ProbeErrorKind::NoAnswer, "no response within 5 s");
-}
-
 fn age_certificate(member: &mut MemberObservation) {
     let mut tls = tls(2);
     tls.chain[0].not_after = now() + SignedDuration::from_hours(10 * 24);
     member.client_tls = answered(tls.clone());
     member.peer_tls = answered(tls);
-}
-
-fn force_new_cluster(member: &mut MemberObservation) {
-    let flags = &mut member.process.as_mut().unwrap().config.flags;
-    flags.insert("force-new-cluster".to_owned(), "true".to_owned());
 }
 
 fn with_alarm(mut observation: Observation, kind: AlarmKind) -> Observation {
@@ -246,22 +189,6 @@ fn with_alarm(mut observation: Observation, kind: AlarmKind) -> Observation {
             }
         }
     }
-    observation
-}
-
-fn with_unstarted_learner(mut observation: Observation) -> Observation {
-    let mut entry = listed(4);
-    (entry.name, entry.client_urls, entry.is_learner) = (String::new(), Vec::new(), true);
-    for member in &mut observation.members {
-        if let Probe::Answered { value, .. } = &mut member.member_list {
-            value.push(entry.clone());
-        }
-    }
-    observation.members.push(MemberObservation {
-        label: entry.label(),
-        listed: Some(entry),
-        ..MemberObservation::default()
-    });
     observation
 }
 

@@ -194,6 +194,8 @@ pub(super) fn uncopyable_reason(stat: &Stat) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
+    use diagnosis::testing::recorded::assert_refusal;
+
     use super::*;
 
     const DATA: &str = concat!(
@@ -208,11 +210,7 @@ mod tests {
         r#"{"did":"entry","path":"/d/member.old","kind":"symlink","device":1}"#,
     );
 
-    fn run_check(
-        more: &str,
-        directory_lines: &str,
-        folder: &str,
-    ) -> (AsideView, Vec<(RefusalId, String)>) {
+    fn run_check(more: &str, directory_lines: &str, folder: &str) -> (AsideView, Vec<Obstacle>) {
         let aside = AsideDir {
             helper_path: "/there".to_owned(),
             node_path: folder.to_owned(),
@@ -228,9 +226,7 @@ mod tests {
         for line in &directory_lines {
             assert!(aside.is_inspection_result(line));
         }
-        let (view, found) = check(&aside, &paths, &data_lines, &directory_lines, "here");
-        let found = found.into_iter().map(|o| (o.refusal, o.sentence));
-        (view, found.collect())
+        check(&aside, &paths, &data_lines, &directory_lines, "here")
     }
 
     fn directory_lines(device: u64, free: u64) -> String {
@@ -253,15 +249,16 @@ mod tests {
     fn a_folder_that_cannot_take_the_data_is_refused_with_the_reason() {
         let refused = |directory_lines: &str, folder: &str, reason: &str| {
             let (_, found) = run_check("", directory_lines, folder);
-            let [(id, sentence)] = &found[..] else {
+            let [obstacle] = &found[..] else {
                 panic!("{reason}: {found:?}");
             };
-            assert_eq!(*id, RefusalId::AsideDir);
-            assert!(sentence.contains(reason), "{sentence}");
+            assert_eq!(obstacle.refusal, RefusalId::AsideDir);
+            assert!(obstacle.sentence.contains(reason), "{obstacle:?}");
+            obstacle.clone().into_refusal()
         };
         let good = directory_lines(2, 90_000_000);
         let same_device = directory_lines(1, 90_000_000);
-        refused(&same_device, "/mnt/b", "same file system");
+        assert_refusal(&refused(&same_device, "/mnt/b", "same file system"));
         refused(&directory_lines(2, 70_000_000), "/mnt/b", "has 70 MB free");
         refused(&good, "/var/lib/etcd", "in the data directory");
         refused(&good, "/var/lib/etcd/b", "in the data directory");
@@ -284,8 +281,11 @@ mod tests {
             let entry = format!(r#"{{"did":"entry","path":"/d/member/x",{facts}}}"#);
             let (_, found) = run_check(&entry, &good, "/mnt/b");
             assert_eq!(found.len(), 1, "{found:?}");
-            assert_eq!(found[0].0, RefusalId::DataNotCopyable);
-            assert!(found[0].1.contains(reason), "{found:?}");
+            assert_eq!(found[0].refusal, RefusalId::DataNotCopyable);
+            assert!(found[0].sentence.contains(reason), "{found:?}");
+            if reason == "socket" {
+                assert_refusal(&found[0].clone().into_refusal());
+            }
         }
     }
 }

@@ -101,8 +101,11 @@ mod tests {
         assert!(is_database_unused(&runner, &paths).await.unwrap());
         held.try_lock().unwrap();
         assert!(!is_database_unused(&runner, &paths).await.unwrap());
-        let refused = lock_database(&runner, &paths).await.unwrap_err();
-        assert!(refused.to_string().ends_with("(data-in-use)"), "{refused}");
+        let Err(NodeError::Refused(mut refusal)) = lock_database(&runner, &paths).await else {
+            panic!("a locked database was not refused");
+        };
+        refusal.sentence = refusal.sentence.replace(&paths.data_dir, "/d");
+        diagnosis::testing::recorded::assert_refusal(&refusal);
         held.unlock().unwrap();
         lock_database(&runner, &paths).await.unwrap();
         assert!(held.try_lock().is_err());

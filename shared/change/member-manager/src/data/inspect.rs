@@ -349,6 +349,8 @@ fn stat_obstacle(
 
 #[cfg(test)]
 mod tests {
+    use diagnosis::testing::recorded::assert_refusal;
+
     use super::*;
 
     #[test]
@@ -388,5 +390,11 @@ mod tests {
             ["/d/member.before-20261122T101530Z"]
         );
         assert_eq!(inspection.view.free_bytes, 5);
+        for obstacle in inspection.obstacles.into_iter().chain([
+            mount_point_obstacle("here", "/d/member"),
+            command_obstacle("here", "stat", "/d", "stat", 5),
+        ]) {
+            assert_refusal(&obstacle.into_refusal());
+        }
     }
 }

@@ -119,18 +119,53 @@ pub(crate) fn etcd_program(inspect: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
+    use diagnosis::testing::recorded::assert_refusal;
+    use serde_json::json;
+
     use super::*;
 
     #[test]
     fn the_program_is_found_behind_an_entrypoint_script() {
-        let case = |path: &str, args: &[&str]| {
-            etcd_program(&serde_json::json!({ "Path": path, "Args": args }))
-        };
+        let case = |path: &str, args: &[&str]| etcd_program(&json!({ "Path": path, "Args": args }));
         assert_eq!(
             case("/usr/local/bin/etcd", &["--name=a"]),
             "/usr/local/bin/etcd"
         );
         assert_eq!(case("/entry.sh", &["/opt/etcd", "--name"]), "/opt/etcd");
         assert_eq!(case("/entry.sh", &[]), "etcd");
+    }
+
+    #[test]
+    fn a_container_that_cannot_be_stopped_or_replaced_is_refused() {
+        let etcd = ["etcd", "--name=a"];
+        let compose = json!({"com.docker.compose.project": "shop"});
+        for (mut inspect, dependent) in [
+            (
+                json!({"Config": {"Cmd": etcd}, "HostConfig": {"AutoRemove": true}}),
+                None,
+            ),
+            (json!({"Config": {"Cmd": etcd, "Labels": compose}}), None),
+            (
+                json!({"Config": {"Cmd": etcd, "AttachStdout": true}, "State": {"Running": true}}),
+                None,
+            ),
+            (
+                json!({"Config": {"Cmd": ["sh", "-c", "exec etcd --name=a"]}}),
+                None,
+            ),
+            (
+                json!({"Config": {"Cmd": etcd}}),
+                Some("\"backup\" (its volumes)".to_owned()),
+            ),
+        ] {
+            inspect["HostConfig"]["NetworkMode"] = json!("host");
+            let containers = MemberContainers {
+                current: Some(inspect),
+                dependents: Vec::from_iter(dependent),
+                ..MemberContainers::default()
+            };
+            let [obstacle] = obstacles(&containers, "here").try_into().unwrap();
+            assert_refusal(&obstacle.into_refusal());
+        }
     }
 }

@@ -256,3 +256,16 @@ fn not_ready_refusal(node: &str, why: &str, removal: Option<String>) -> Refusal 
     );
     refusal
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_that_is_not_ready_is_refused() {
+        let removal = "kubectl etcd-replace remove cp2 --destroyed".to_owned();
+        let refusal =
+            not_ready_refusal("cp2", "Kubelet stopped posting node status.", Some(removal));
+        diagnosis::testing::recorded::assert_refusal(&refusal);
+    }
+}

@@ -270,6 +270,8 @@ fn unusable_directory(member_label: &str, kind: Kind) -> Obstacle {
 
 #[cfg(test)]
 mod tests {
+    use diagnosis::testing::recorded::assert_refusal;
+
     use super::*;
 
     const POD: &str = "kind: Pod\nmetadata: {name: etcd}\nspec:\n  containers:\n  - name: etcd\n    \
@@ -288,6 +290,18 @@ mod tests {
         manifests.obstacles.iter().map(|o| o.refusal).collect()
     }
 
+    #[track_caller]
+    fn assert_only_refusal(manifests: Manifests, id: RefusalId) {
+        assert_eq!(refusals(&manifests), [id]);
+        assert_refusal(&manifests.obstacles[0].clone().into_refusal());
+    }
+
+    #[test]
+    fn a_link_is_refused() {
+        let path = names::active_manifest_path(names::MANIFEST_FILE);
+        assert_refusal(&symlink_obstacle("here", &path).into_refusal());
+    }
+
     #[test]
     fn a_second_manifest_for_the_same_pod_is_an_obstacle() {
         let file = |name: &str| names::active_manifest_path(name);
@@ -299,8 +313,7 @@ mod tests {
         assert!(alone.current().is_some());
         let two = manifests_from(&[(&file("etcd.yaml.backup"), POD), (&file("etcd.yaml"), POD)]);
         assert_eq!(two.file_name(), "etcd.yaml");
-        assert_eq!(refusals(&two), [RefusalId::ExtraManifest]);
-        assert!(two.obstacles[0].sentence.contains("etcd.yaml.backup"));
+        assert_only_refusal(two, RefusalId::ExtraManifest);
         let backup = POD
             .replace("[etcd, --data-dir=/d]", "[backup]")
             .replace("name: etcd", "name: backup");
@@ -313,7 +326,7 @@ mod tests {
             (&file("etcd.yaml"), POD),
             (&names::stopped_manifest_path(), POD),
         ]);
-        assert_eq!(refusals(&back), [RefusalId::ManifestEdited]);
+        assert_only_refusal(back, RefusalId::ManifestEdited);
     }
 
     #[test]
@@ -352,8 +365,6 @@ mod tests {
     fn the_only_manifest_is_not_called_a_second_one_if_it_is_invalid() {
         let path = names::active_manifest_path(names::MANIFEST_FILE);
         let manifests = manifests_from(&[(&path, &POD.replace(']', ""))]);
-        let ids = Vec::from_iter(refusals(&manifests).iter().map(|id| id.as_str()));
-        assert_eq!(ids, ["manifest-invalid"]);
-        assert!(manifests.obstacles[0].sentence.contains(&path));
+        assert_only_refusal(manifests, RefusalId::ManifestInvalid);
     }
 }

@@ -361,9 +361,7 @@ mod tests {
             .await
             .unwrap();
         assert_eq!(own.refusal, RefusalId::OwnApiServer);
-        let others = "https://10.0.0.1:6443 (cp1), https://10.0.0.3:6443 (cp3)";
-        assert!(own.remedy.contains(others), "{}", own.remedy);
-        assert!(own.remedy.contains("--via local"), "{}", own.remedy);
+        diagnosis::testing::recorded::assert_refusal(&own.into_refusal());
         assert_eq!(obstacle_for("https://10.0.0.1:6443", &defaults).await, None);
         let elsewhere = "https://10.0.0.100/k8s/clusters/c-1";
         assert_eq!(obstacle_for(elsewhere, &defaults).await, None);

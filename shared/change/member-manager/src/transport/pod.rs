@@ -279,4 +279,40 @@ mod tests {
         assert_ne!(usual, name_for(&["/a", "/b"], Timestamp::MIN));
         assert_ne!(usual, name_for(&["/a"], Timestamp::MAX));
     }
+
+    #[test]
+    fn a_helper_pod_that_cannot_run_is_a_refusal() {
+        let (node, image) = (
+            || "cp2".to_owned(),
+            || "registry.k8s.io/etcd:3.5.21-0".to_owned(),
+        );
+        let (message, why) = (
+            "violates PodSecurity".to_owned(),
+            "ErrImageNeverPull".to_owned(),
+        );
+        for error in [
+            HelperPodError::NotAdmitted {
+                node: node(),
+                message,
+            },
+            HelperPodError::AlwaysPull {
+                node: node(),
+                image: image(),
+            },
+            HelperPodError::NoImage {
+                node: node(),
+                image: image(),
+                why,
+            },
+            HelperPodError::NotPickedUp {
+                node: node(),
+                seconds: 60,
+            },
+        ] {
+            let NodeError::Refused(refusal) = error.into() else {
+                panic!("not a refusal");
+            };
+            diagnosis::testing::recorded::assert_refusal(&refusal);
+        }
+    }
 }

@@ -376,3 +376,23 @@ fn damaged_refusal(from: &str, partial: &Path, report: &DbReport) -> Refusal {
     )
     .with_commands([command])
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_with_a_wrong_checksum_is_refused() {
+        let mut bytes = std::fs::read("../../../tests/fixtures/db/etcd-3.5.1-snapshot.db").unwrap();
+        *bytes.last_mut().unwrap() ^= 1;
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, bytes).unwrap();
+        let report = etcd_files::inspect(file.path(), &Default::default(), &|_| ()).unwrap();
+        let refusal = damaged_refusal(
+            "etcd-n1",
+            Path::new("a.db.partial"),
+            &report.database.unwrap(),
+        );
+        diagnosis::testing::recorded::assert_refusal(&refusal);
+    }
+}

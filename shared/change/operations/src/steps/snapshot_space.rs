@@ -109,11 +109,13 @@ mod tests {
         // This would fit, but not beside the reserve.
         let disk = DiskSpace::of(directory.path()).unwrap().unwrap();
         let needed = disk.free_bytes.saturating_sub(disk.total_bytes / 40);
-        let error = check_space(directory.path(), needed)
-            .unwrap_err()
-            .into_error();
-        let end = "1 older snapshot there (1 MB), beginning with etcd-a1-20270101T000000Z.db";
-        assert!(error.message().contains(end), "{error:?}");
+        let Err(Failure::Refused(mut refusals)) = check_space(directory.path(), needed) else {
+            panic!("the snapshot was not refused");
+        };
+        // The start of the sentence has this machine's figures.
+        let end = refusals[0].sentence.find("are missing").unwrap();
+        refusals[0].sentence.replace_range(..end, "[figures] ");
+        diagnosis::testing::recorded::assert_refusal(&refusals[0]);
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 5);
     }
 }

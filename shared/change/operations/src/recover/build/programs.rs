@@ -457,8 +457,7 @@ mod tests {
     fn an_etcd_that_would_empty_a_password_is_refused() {
         let refusal = |minor, oldest| too_old_refusal("cp1", Version::new(3, minor, 23), oldest);
         let hashed = Some(salvage::FIRST_VERSION_WITH_PASSWORD_HASHES);
-        let remedy = refusal(4, hashed).unwrap().remedy;
-        assert!(remedy.contains("cp1 to etcd 3.5"));
+        diagnosis::testing::recorded::assert_refusal(&refusal(4, hashed).unwrap());
         assert!(refusal(5, hashed).is_none() && refusal(4, None).is_none());
     }
 

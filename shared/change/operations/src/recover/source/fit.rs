@@ -155,10 +155,12 @@ mod tests {
     #[test]
     fn each_fault_of_a_backup_is_lifted_only_by_the_flag_that_it_offers() {
         let fault = |aspect: Aspect| Check {
-            remedy: Some(aspect.label().to_owned()),
-            ..aspect.check(Outcome::Unreadable, "")
+            nodes: vec!["cp1".to_owned()],
+            remedy: Some(format!("Correct its {}.", aspect.label())),
+            ..aspect.check(Outcome::Unreadable, "it differs")
         };
         let refusals = unreadable(&[Aspect::Version, Aspect::Encryption].map(fault));
+        diagnosis::testing::recorded::assert_refusal(&refusals[1]);
         for (given, expected) in [
             (RefusalId::WouldFail, [true, false]),
             (RefusalId::BackupDoesNotFit, [false, true]),

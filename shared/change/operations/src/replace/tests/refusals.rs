@@ -8,14 +8,12 @@ use engine::Options;
 use member_manager::RunRecord;
 use member_manager::view::{AsideView, LockHolder, Obstacle, RuntimeState, WalIdentity};
 use model::{
-    Alarm, AlarmKind, EtcdConfig, HashKv, ListSource, ListedMember, MemberObservation, Probe,
-    ProbeErrorKind, ProcessObservation, Version,
+    Alarm, AlarmKind, EtcdConfig, HashKv, MemberObservation, Probe, ProbeErrorKind,
+    ProcessObservation, Version,
 };
 use planner::RefusalId;
 
-use super::fixtures::{
-    CLUSTER, crash_loop_state, dead, header, healthy, id, listed, options, state,
-};
+use super::fixtures::{CLUSTER, crash_loop_state, dead, header, healthy, id, options, state};
 use crate::member::refusals::check;
 use crate::member::state::{TargetState, UnfinishedRun};
 use crate::steps::is_temporary;
@@ -75,143 +73,54 @@ fn a_run_is_not_resumed_if_others_have_left_only_one_voter() {
     assert!(refusal_ids(&state).contains(&RefusalId::ListsDiffer));
 }
 
+/// The renderings of `health-report` have the refusals that need no facts from the node.
 #[test]
-fn each_state_is_refused_for_its_own_reason() {
-    let ids_after = |change: &dyn Fn(&mut TargetState)| {
+fn each_state_of_the_node_is_refused_for_its_own_reason() {
+    use RefusalId::*;
+    let refusal = |id, change: &dyn Fn(&mut TargetState)| {
         let mut state = crash_loop_state();
+        let wording = &mut state.node.wording;
+        wording.process = "container".to_owned();
+        wording.change_image = "docker-inspect-run --recreate etcd --image IMAGE".to_owned();
+        wording.rejoin_advice = "`rke up` for RKE".to_owned();
         change(&mut state);
-        refusal_ids(&state)
+        let mut refusals = check(&state, &options()).into_iter();
+        refusals.find(|it| it.id == id).expect(id.as_str())
     };
-    let cases: Vec<(RefusalId, Vec<RefusalId>)> = vec![
-        (
-            RefusalId::SingleMember,
-            refusal_ids(&{
-                let mut alone = state(vec![dead(2)]);
-                alone.observation.list_source = ListSource::Linearizable {
-                    member: "etcd-n2".to_owned(),
-                };
-                alone
-            }),
-        ),
-        (
-            RefusalId::QuorumLost,
-            refusal_ids(&state(vec![dead(1), dead(2), dead(3)])),
-        ),
-        (
-            RefusalId::ListNotCurrent,
-            ids_after(&|state| {
-                state.observation.list_source = ListSource::Serializable {
-                    member: "etcd-n1".to_owned(),
-                }
-            }),
-        ),
-        (
-            RefusalId::QuorumWouldBeLost,
-            refusal_ids(&state(vec![healthy(1), dead(2), dead(3)])),
-        ),
-        (
-            RefusalId::UnstartedMember,
-            ids_after(&|state| {
-                let mut foreign = dead(4);
-                foreign.listed = Some(ListedMember {
-                    name: String::new(),
-                    client_urls: Vec::new(),
-                    is_learner: true,
-                    ..listed(4)
-                });
-                state.observation.members.push(foreign);
-            }),
-        ),
-        (
-            RefusalId::AnotherLearner,
-            ids_after(&|state| {
-                let mut learner = healthy(4);
-                if let Some(listed) = &mut learner.listed {
-                    listed.is_learner = true;
-                }
-                state.observation.members.push(learner);
-            }),
-        ),
-        (
-            RefusalId::DuplicateNames,
-            ids_after(&|state| {
-                if let Some(listed) = &mut state.observation.members[2].listed {
-                    listed.name = "etcd-n1".to_owned();
-                }
-            }),
-        ),
-        (
-            RefusalId::Nospace,
-            ids_after(&|state| {
-                state.observation.access.distribution = Some(model::Distribution::K3s);
-                let alarm = Alarm::new(id(1), AlarmKind::NoSpace);
-                state.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
-            }),
-        ),
-        (
-            RefusalId::CorruptSurvivor,
-            ids_after(&|state| {
-                let alarm = Alarm::new(id(3), AlarmKind::Corrupt);
-                state.observation.members[0].alarms = Probe::answered(vec![alarm], Duration::ZERO);
-            }),
-        ),
-        (
-            RefusalId::HashUnequal,
-            refusal_ids(&state(vec![with_hash(1, 7), dead(2), with_hash(3, 8)])),
-        ),
-        (
-            RefusalId::HashUnknown,
-            ids_after(&|state| state.observation.members[2].hash_kv = Probe::NotTried),
-        ),
-        (
-            RefusalId::ImageTooOld,
-            ids_after(&|state| state.node.etcd_version = Some(Version::new(3, 3, 27))),
-        ),
-        (
-            RefusalId::ImageTooNew,
-            ids_after(&|state| state.node.etcd_version = Some(Version::new(3, 6, 1))),
-        ),
-        (
-            RefusalId::ImageVersionUnknown,
-            ids_after(&|state| state.node.etcd_version = None),
-        ),
-        (
-            RefusalId::NoRoom,
-            ids_after(&|state| state.node.data.free_bytes = 1_000_000),
-        ),
-        (
-            RefusalId::AnotherReplace,
-            ids_after(&|state| {
-                state.foreign_lock = Some(LockHolder {
-                    run: "theirs".to_owned(),
-                    ..LockHolder::default()
-                })
-            }),
-        ),
-        (
-            RefusalId::NotTheMember,
-            ids_after(&|state| state.target.name = "etcd-n7".to_owned()),
-        ),
-        (
-            RefusalId::DataSymlink,
-            ids_after(&|state| {
-                state.node.obstacles.push(Obstacle {
-                    refusal: RefusalId::DataSymlink,
-                    sentence: "it is a link".to_owned(),
-                    remedy: "mount the directory".to_owned(),
-                })
-            }),
-        ),
-        (
-            RefusalId::ProcessAbsent,
-            ids_after(&|state| {
-                state.node.runtime = RuntimeState::Absent;
-                state.node.has_current_definition = false;
-            }),
-        ),
-    ];
-    for (want, got) in cases {
-        assert!(got.contains(&want), "{want}: {got:?}");
+    let obstacle = Obstacle {
+        refusal: DataSymlink,
+        sentence: "it is a link".to_owned(),
+        remedy: "mount the directory".to_owned(),
+    };
+    refusal(DataSymlink, &|it| it.node.obstacles.push(obstacle.clone()));
+    refusal(NoRoom, &|it| it.node.data.free_bytes = 1_000_000);
+    refusal(NotTheMember, &|it| it.target.name = "etcd-n7".to_owned());
+    refusal(AnotherReplace, &|it| {
+        it.foreign_lock = Some(LockHolder {
+            run: "theirs".to_owned(),
+            ..LockHolder::default()
+        });
+    });
+    for refusal in [
+        refusal(ImageTooOld, &|it| {
+            it.node.etcd_version = Some(Version::new(3, 3, 27))
+        }),
+        refusal(ImageTooNew, &|it| {
+            it.node.etcd_version = Some(Version::new(3, 6, 1))
+        }),
+        refusal(ImageVersionUnknown, &|it| it.node.etcd_version = None),
+        refusal(UnknownSettings, &|it| it.target.peer_urls.clear()),
+        refusal(UnsupportedFlags, &|it| {
+            *it = with_version(crash_loop_state(), "3.6.4");
+            set_flags(it, &["--enable-v2"]);
+        }),
+        refusal(ProcessAbsent, &|it| {
+            it.node.runtime = RuntimeState::Absent;
+            it.node.has_current_definition = false;
+        }),
+        engine::no_lock_refusal(&["etcd-n3".to_owned()]),
+    ] {
+        diagnosis::testing::recorded::assert_refusal(&refusal);
     }
 }
 
