@@ -6,6 +6,8 @@
 
 #[cfg(unix)]
 mod input;
+#[cfg(unix)]
+mod recorded;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -90,30 +92,6 @@ fn two_files_of_the_same_history_have_the_same_hash() {
 }
 
 #[test]
-fn a_page_lost_is_told_with_place_meaning_and_etcd_s_words() {
-    let mut page = 0;
-    let (_dir, path) = broken("etcd-3.5.1-db", |bytes| {
-        page = key_page(bytes);
-        bytes[page * PAGE_BYTES..(page + 1) * PAGE_BYTES].fill(0);
-    });
-    let done = run(&path, &[]);
-    done.assert_exit(4, &[]);
-    let text = done.stdout;
-    for expected in [
-        format!("page {page}, offset {}", page * PAGE_BYTES),
-        "bucket \"key\"".to_owned(),
-        "page 0: invalid type: unknown<00>".to_owned(),
-        format!("Page expected to be: {page}, but self identifies as 0"),
-        "cannot be restored".to_owned(),
-        // Called by its own name, it names the others so, too.
-        "kubectl-etcd_replace".to_owned(),
-    ] {
-        assert!(text.contains(&expected), "{expected:?} is not in:\n{text}");
-    }
-    assert!(done.stderr.is_empty());
-}
-
-#[test]
 fn a_snapshot_with_one_wrong_bit_is_not_restored_from() {
     let (_dir, path) = broken("etcd-3.4.23-snapshot.db", |bytes| {
         // Inside a value: no structure of the file breaks.
@@ -170,15 +148,6 @@ fn the_hash_after_a_compaction_of_the_members_can_be_had() {
     assert_ne!(later.split(' ').nth(1), hash(&[]).split(' ').nth(1));
     let past = hash(&["--compacted", "40"]);
     assert!(past.contains("not comparable"), "{past}");
-}
-
-#[test]
-fn a_sound_database_says_how_to_restore_from_it() {
-    let done = run(&fixture("etcd-3.5.1-db"), &[]);
-    let text = done.stdout;
-    assert!(text.contains("this file can be restored"), "{text}");
-    let command = "\n      etcdutl snapshot restore FILE --skip-hash-check --data-dir NEW\n";
-    assert!(text.contains(command), "{text}");
 }
 
 #[test]

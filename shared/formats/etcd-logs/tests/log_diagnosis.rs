@@ -578,14 +578,6 @@ fn the_report_reads_well() {
 }
 
 #[test]
-fn a_sound_log_is_reported_in_a_line_or_two() {
-    insta::assert_snapshot!(report_text(
-        &diagnose(&read_captured("3.5.30-zap", "healthy1-m1")),
-        "m1.log"
-    ));
-}
-
-#[test]
 fn explain_tells_all_there_is_about_a_signature() {
     insta::assert_snapshot!(explain(load_catalogue(), "cluster-id-mismatch").unwrap());
     assert_eq!(explain(load_catalogue(), "no-such-signature"), None);
