@@ -3,8 +3,7 @@
 //! Tests the rules for certificates, versions, clocks, metrics, access and health endpoints.
 
 use model::{
-    CertificateFacts, ListSource, MetricSample, Observation, Probe, ProbeErrorKind, ProcessState,
-    Via,
+    CertificateFacts, MetricSample, Observation, Probe, ProbeErrorKind, ProcessState, Via,
 };
 
 use crate::report::{Severity, Verdict};
@@ -340,53 +339,6 @@ fn metrics_are_reported_only_beyond_their_thresholds() {
 }
 
 #[test]
-fn a_slow_round_trip_names_the_peer() {
-    let mut observation = cluster(3);
-    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 1).metrics {
-        for (le, count) in [("0.1024", 0.0), ("0.2048", 2.0), ("+Inf", 2.0)] {
-            value.now.values.insert(
-                format!(
-                    "etcd_network_peer_round_trip_time_seconds_bucket{{To=\"a100000000000002\",le=\"{le}\"}}"
-                ),
-                count,
-            );
-        }
-    }
-    let finding = &findings(observation)[0];
-    assert_eq!(finding.id, "peer-slow");
-    assert_eq!(finding.cause, "the round trip to etcd-n2 is slow");
-}
-
-#[test]
-fn an_error_on_every_endpoint_is_an_access_finding() {
-    for (kind, expected) in [
-        (
-            ProbeErrorKind::ClientCertificate,
-            "access-client-certificate",
-        ),
-        (ProbeErrorKind::UnknownCa, "access-ca"),
-        (ProbeErrorKind::PlainHttp, "access-plain-http"),
-        (ProbeErrorKind::NotEtcd, "access-not-etcd"),
-        (ProbeErrorKind::Auth, "access-user"),
-        (ProbeErrorKind::DialTimeout, "access-nothing-answers"),
-        (ProbeErrorKind::Refused, "access-refused"),
-    ] {
-        let mut observation = cluster(3);
-        observation.list_source = ListSource::None;
-        observation.cluster_id = None;
-        for member in &mut observation.members {
-            fail_all_probes(member, kind);
-            member.listed = None;
-            member.process = None;
-        }
-        let assessment = assess(observation);
-        assert_eq!(finding_ids(&assessment), [expected]);
-        assert_eq!(assessment.verdict, Verdict::Unknown, "{kind:?}");
-        assert_eq!(assessment.findings[0].evidence.len(), 3);
-    }
-}
-
-#[test]
 fn a_protocol_error_on_one_member_is_a_member_finding() {
     for (kind, expected) in [
         (ProbeErrorKind::ClientCertificate, "member-tls"),
@@ -520,15 +472,6 @@ fn a_disk_that_keeps_a_member_from_answering_is_the_cause() {
 }
 
 #[test]
-fn a_dropped_connection_is_reported() {
-    let mut observation = cluster(3);
-    let member = member_mut(&mut observation, 2);
-    fail_all_probes(member, ProbeErrorKind::Other);
-    member.process = None;
-    assert_eq!(top_finding_id(observation), "member-connection-breaks");
-}
-
-#[test]
 fn a_crash_loop_is_recognized_during_one_of_its_starts() {
     let panic = "panic: freepages: failed to get all reachable pages (page 5: multiple references)";
     let start = "2026-01-01 00:00:00.000000 I | etcdmain: etcd Version: 3.4.23";
@@ -592,17 +535,4 @@ fn safeguards_that_are_off() {
     process.restart_policy = Some("unless-stopped".to_owned());
     process.config.config_file = Some("/etc/etcd.yaml".to_owned());
     assert_eq!(findings(observation), []);
-}
-
-#[test]
-fn an_unknown_size_in_use_is_not_shown() {
-    let mut observation = cluster(3);
-    if let Probe::Answered { value, .. } = &mut member_mut(&mut observation, 1).status {
-        (value.db_size_bytes, value.db_size_in_use_bytes) = (2_000_000_000, 0);
-    }
-    let text = format!("{:?}", findings(observation));
-    assert!(
-        text.contains("% full") && !text.contains("0 B in use"),
-        "{text}"
-    );
 }

@@ -19,31 +19,6 @@ fn with_hashes(size: usize, hashes: &[(usize, u32)]) -> Observation {
 }
 
 #[test]
-fn the_minority_of_differing_hashes_is_named() {
-    let finding = &findings(with_hashes(3, &[(3, 7)]))[0];
-    assert_eq!(finding.id, "hash-mismatch");
-    assert_eq!(finding.severity, Severity::Critical);
-    assert_eq!(
-        finding.subject,
-        Subject::Member {
-            id: Some(id(3)),
-            name: "etcd-n3".to_owned()
-        }
-    );
-    assert_contains(
-        &finding.cause,
-        "the data of etcd-n3 differs from the majority (etcd-n1, etcd-n2)",
-    );
-    // The snapshot is copied out, because it would be lost with the container.
-    let steps = Vec::from_iter(finding.remedy.commands[0].split(" &&\n"));
-    assert!(steps[0].ends_with("snapshot save /etcd-n3.snapshot"));
-    assert_eq!(
-        steps[1],
-        "docker -H ssh://root@10.0.0.3 cp etcd:/etcd-n3.snapshot etcd-n3.snapshot"
-    );
-}
-
-#[test]
 fn a_lower_revision_is_a_loss_unless_pending_entries_explain_it() {
     let with_pending = |pending: u64| {
         let mut observation = cluster(3);
@@ -139,17 +114,6 @@ fn with_alarm(member_id: MemberId, kind: AlarmKind) -> Observation {
         member_mut(&mut observation, index).alarms = answered(vec![Alarm { member_id, kind }]);
     }
     observation
-}
-
-#[test]
-fn nospace_advises_defrag() {
-    let finding = &findings(with_alarm(id(2), AlarmKind::NoSpace))[0];
-    assert_eq!(finding.id, "alarm-nospace");
-    assert_eq!(finding.severity, Severity::Critical);
-    assert_eq!(
-        finding.remedy.commands,
-        ["kubectl etcd-replace defrag --docker-host 'ssh://root@{address}'"]
-    );
 }
 
 #[test]

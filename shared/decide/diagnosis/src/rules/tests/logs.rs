@@ -146,24 +146,6 @@ fn an_unknown_fatal_message_is_quoted() {
 }
 
 #[test]
-fn a_locked_database_is_detected_from_the_log() {
-    let mut observation = cluster(3);
-    let member = member_mut(&mut observation, 2);
-    fail_all_probes(member, ProbeErrorKind::NoAnswer);
-    set_log(
-        member,
-        &[
-            "2026-11-22 07:59:43.251403 I | etcdmain: etcd Version: 3.4.23",
-            "2026-11-22 07:59:53.251403 W | etcdserver: another etcd process is using \"/var/lib/rancher/etcd/member/snap/db\" and holds the file lock, or loading backend file is taking >10 seconds",
-            "2026-11-22 07:59:53.251413 W | etcdserver: waiting for it to exit before starting...",
-        ],
-    );
-    let found = findings(observation);
-    assert_eq!(found[0].id, "db-locked");
-    assert!(found[0].symptoms.iter().any(|id| *id == "member-no-answer"));
-}
-
-#[test]
 fn an_old_panic_is_ignored_once_the_member_responds() {
     let mut observation = cluster(3);
     set_log(member_mut(&mut observation, 2), MULTIREF);

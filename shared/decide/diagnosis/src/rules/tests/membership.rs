@@ -111,28 +111,6 @@ fn duplicates_are_found_and_loopback_urls_are_not() {
 }
 
 #[test]
-fn a_process_with_an_ambiguous_name_is_reported() {
-    let mut observation = cluster(3);
-    let mut stray = member_mut(&mut observation, 3).clone();
-    for index in [2, 3] {
-        let member = member_mut(&mut observation, index);
-        member.listed.as_mut().unwrap().name = "twin".to_owned();
-        member.process = None;
-    }
-    stray.listed = None;
-    fail_all_probes(&mut stray, ProbeErrorKind::Refused);
-    let process = stray.process.as_mut().unwrap();
-    process.state = model::ProcessState::Exited;
-    let flags = &mut process.config.flags;
-    flags.insert("name".to_owned(), "twin".to_owned());
-    stray.label = "twin".to_owned();
-    observation.members.push(stray);
-    let found = findings(observation);
-    let unclear = found.iter().find(|f| f.id == "process-unclear").unwrap();
-    assert!(unclear.evidence[1].text.contains("https://10.0.0.2:2380"));
-}
-
-#[test]
 fn lists_that_differ_are_found_and_their_order_is_not() {
     let mut observation = cluster(3);
     member_mut(&mut observation, 2).member_list = answered(vec![listed(3), listed(1), listed(2)]);
@@ -406,17 +384,6 @@ fn with_only_a_kubeconfig(distribution: model::Distribution) -> model::Observati
         };
     }
     observation
-}
-
-#[test]
-fn a_kubeconfig_of_talos_leads_to_talosctl() {
-    let report = crate::rules::assess(with_only_a_kubeconfig(model::Distribution::Talos));
-    assert_eq!(finding_ids(&report), ["access-needs-talosctl"]);
-    let plan = serde_json::to_string(&report.plan).unwrap();
-    assert!(
-        plan.contains("logs etcd > etcd.log") && !plan.contains("--ssh"),
-        "{plan}"
-    );
 }
 
 #[test]

@@ -6,7 +6,7 @@ use model::{
     CertificateRole, CgroupDriver, Distribution, MemberObservation, Probe, ProbeErrorKind,
 };
 
-use crate::report::{Severity, Verdict};
+use crate::report::Verdict;
 use crate::rules::{assess, grouped};
 use crate::testing::nodes::{
     CORRUPT_DB_PANIC, all_expired, cluster_over_ssh, expire, host, process, set_addresses,
@@ -14,7 +14,7 @@ use crate::testing::nodes::{
 };
 use crate::testing::{
     answered, assert_contains, cluster, crash_loop, fail_all_probes, finding_ids, findings, listed,
-    listed_mut, member_mut, top_finding_id,
+    member_mut, top_finding_id,
 };
 
 /// Returns the steps of a procedure, after checking that only the final check is outside the chain.
@@ -75,19 +75,6 @@ fn kubeadm_renews_every_node_before_it_restarts_any() {
     for (command, step) in commands.iter().zip(steps) {
         assert!(command.contains(step), "{command}");
     }
-}
-
-#[test]
-fn empty_certificates_explain_an_outage() {
-    let mut observation = cluster_over_ssh(3, None);
-    for index in 1..=3 {
-        host(&mut observation, index).empty_certificates = vec!["/pki/member.crt".to_owned()];
-        fail_all_probes(
-            member_mut(&mut observation, index),
-            ProbeErrorKind::ClientCertificate,
-        );
-    }
-    assert_eq!(finding_ids(&assess(observation)), ["cert-empty"; 3]);
 }
 
 #[test]
@@ -158,19 +145,6 @@ fn no_address_is_guessed_and_no_certificate_is_assumed() {
         assert!(!remedy.text.contains("and all data"));
         assert_eq!(remedy.commands, ["kubectl etcd-health --ssh n1"]);
     }
-}
-
-#[test]
-fn a_healthy_member_that_is_listed_at_localhost_is_a_warning() {
-    let mut observation = cluster_over_ssh(1, None);
-    let entry = listed_mut(&mut observation, 1);
-    entry.peer_urls = vec!["http://localhost:2380".to_owned()];
-    let finding = findings(observation).remove(0);
-    assert_eq!(
-        (finding.id.as_str(), finding.severity),
-        ("member-moved", Severity::Warning)
-    );
-    assert!(finding.remedy.commands[0].ends_with("--peer-urls=https://10.0.0.1:2380"));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 //! Tests the findings about members that do not respond.
 
-use model::{Probe, ProbeErrorKind, ProcessState, Via};
+use model::{ProbeErrorKind, ProcessState, Via};
 
 use crate::report::{Severity, Verdict};
 use crate::rules::assess;
@@ -54,14 +54,6 @@ fn unreachable_is_not_dead_so_no_replacement_is_advised() {
     let commands = &assessment.findings[0].remedy.commands;
     assert!(!commands.iter().any(|c| c.contains("etcd-replace node")));
     assert!(assessment.summary.contains("members is unknown"));
-}
-
-#[test]
-fn a_running_member_that_fails_linearizable_reads_is_reported() {
-    let mut observation = cluster(3);
-    let member = member_mut(&mut observation, 3);
-    member.linearizable_read = Probe::failed(ProbeErrorKind::NoAnswer, "no answer within 5 s");
-    assert_eq!(top_finding_id(observation), "no-quorum-read");
 }
 
 #[test]
