@@ -306,6 +306,10 @@ impl Context {
     pub(crate) async fn unlock(&mut self) -> Result<(), Failure> {
         let has_lease = self.lease.id.get().is_some();
         if !self.is_locked && !has_lease {
+            // A killed process of this run may have left the key, which expires if this fails.
+            if self.is_resumed() {
+                let _ = self.release_etcd_lock().await;
+            }
             return Ok(());
         }
         let mut release_result = self.release_etcd_lock().await;
@@ -325,6 +329,12 @@ impl Context {
         }
         self.is_locked = false;
         Ok(())
+    }
+
+    /// Whether another process has worked on this run.
+    pub(super) fn is_resumed(&self) -> bool {
+        let tokens = self.run().tokens;
+        tokens.iter().any(|it| *it != self.lock_holder.token)
     }
 
     /// Releases the key in etcd, and leaves the lock file.

@@ -71,12 +71,7 @@ impl Context {
     /// Removes this run's lock files, including those of a process that was killed.
     pub(crate) async fn unlock_nodes(&self) {
         let mut nodes = self.locked_nodes.take();
-        let is_resumed = self
-            .run()
-            .tokens
-            .iter()
-            .any(|it| *it != self.lock_holder.token);
-        if is_resumed
+        if self.is_resumed()
             && self.run().operation.locks_all_nodes_during_alarm()
             && let Ok(observation) = self.cluster.observe_members(/* with_hashes */ false).await
         {
