@@ -4,7 +4,7 @@
 
 use diagnosis::preflight::Part;
 use machine::Machine;
-use machine::systemd::{EtcdService, Unit};
+use machine::systemd::{EtcdService, GUARD_DROP_IN, Unit};
 use model::{Break, ProcessObservation, Setting, StartFault};
 
 use super::account::{Lookup, of_unit};
@@ -191,7 +191,12 @@ impl Examination<'_> {
     }
 
     async fn check_conditions(&mut self, machine: &dyn Machine, files: &Files) {
-        let is_condition = |line: &str| line.starts_with("Condition") || line.starts_with("Assert");
+        // An interrupted run may have left its guard, which it lifts before it starts the member on new data.
+        let lifts_guard = self.gets_new_data();
+        let is_condition = |line: &str| {
+            (line.starts_with("Condition") || line.starts_with("Assert"))
+                && !(lifts_guard && line.ends_with(GUARD_DROP_IN))
+        };
         let lines = files
             .0
             .iter()
