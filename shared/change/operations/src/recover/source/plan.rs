@@ -209,6 +209,27 @@ impl Recovery {
         let (managed, others): (Vec<_>, Vec<_>) = stopped
             .map(|(it, _)| it)
             .partition(|it| it.node.is_some() || it.server.is_some());
+        // `restart` would refuse these members and refer to this command again.
+        let is_blocked = |it: &&Member| {
+            it.process
+                .as_ref()
+                .is_some_and(|it| it.start_hazard().is_some())
+        };
+        let intact = evidence.candidates.iter().filter(|it| it.is_intact);
+        if managed.iter().any(is_blocked)
+            && let Some(newest) = intact.max_by_key(|it| it.log.map(|log| log.end))
+        {
+            let flags = format!(
+                "recover --source {} --dry-run",
+                base::shell::quote(&newest.name)
+            );
+            let refusal = Refusal::new(
+                refusal.id,
+                "enough members for a quorum have intact data, but not all of them may be started",
+                "Recover the cluster from the member with the newest log.",
+            );
+            return refuse(refusal.with_commands([self.context.options.command(&flags)]));
+        }
         let members = Vec::from_iter(managed.iter().map(|it| it.name().to_owned()));
         let restart = (!members.is_empty()).then(|| {
             Command::run(
