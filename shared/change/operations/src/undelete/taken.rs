@@ -7,8 +7,8 @@ use std::iter::successors;
 
 use base::error::ShownError;
 use base::shell::{for_user_shell, join};
-use engine::Kind;
 use engine::journal::load_runs;
+use engine::{Kind, StepId};
 use kube_objects::{Object, ObjectKey, ResourceName};
 use model::kubectl_with;
 use planner::{Refusal, RefusalId};
@@ -55,6 +55,16 @@ impl Undeletion {
                 .all(|it| it != recreation::uid_of(old))
         });
 
+        // The runs of 3f27a2e did not record them, and may have created any of these objects.
+        if self
+            .context
+            .run()
+            .begun
+            .iter()
+            .any(|it| it.0 == StepId::Create)
+        {
+            self.request.taken.get_or_insert_default();
+        }
         let (plan, known) = (&mut self.plan, &mut self.request.taken);
         differing.retain(|key, old| {
             let is_lost = match key.resource.as_str() {
