@@ -8,10 +8,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use cluster::access::Topology;
-use engine::journal::{Entry, JOURNAL_FILE, Outcome, load_definition, load_runs};
+use engine::journal::{Entry, JOURNAL_FILE, Outcome, Run, load_definition, load_runs};
+use engine::{Kind, StepId};
 use member_manager::view::{LockHolder, MemberDefinition, RunRecord};
 use model::MetricSample;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -49,9 +50,6 @@ fn read(path: PathBuf) -> String {
 fn an_unfinished_run_matches_its_record_and_lock_on_the_node() {
     let run = load_runs(&fixture("replace")).unwrap().remove(0);
     assert!(run.is_unfinished());
-    for line in read(run.folder.join(JOURNAL_FILE)).lines() {
-        parse_whole::<Entry>(line);
-    }
     let record: RunRecord = parse_whole(&read(fixture("node-run.json")));
     let lock: LockHolder = parse_whole(&read(fixture("node-lock.json")));
     assert_eq!((&record.run, record.old_id), (&run.run, run.old_id));
@@ -94,46 +92,71 @@ fn an_abandoned_run_and_the_fingerprint_of_its_data_are_read() {
     let run = load_runs(&fixture("../format-abandoned"))
         .unwrap()
         .remove(0);
-    for line in read(run.folder.join(JOURNAL_FILE)).lines() {
-        parse_whole::<Entry>(line);
-    }
     assert_eq!(run.outcome, Some(Outcome::Abandoned));
     let saved: MemberDefinition = parse_whole(&read(run.folder.join("definition.json")));
     assert!(saved.had_displaced_data && saved.data_fingerprint.is_some());
 }
 
-/// First written by commit d111a45.
-#[test]
-fn the_journal_of_a_recovery_is_read() {
-    let run = load_runs(&fixture("../format-recovery")).unwrap().remove(0);
-    for line in read(run.folder.join(JOURNAL_FILE)).lines() {
+/// The directory of each sample, with the commit that first wrote it. The journal is cut before the text that follows,
+/// and must then have that operation, stop in that step, and have those steps behind it.
+#[rustfmt::skip]
+const JOURNALS: [(&str, &str, Kind, &str, &str); 8] = [
+    ("format-1/replace c3229a4", "finished", Kind::Replace, "add", "observe lock snapshot save stop remove set-aside"),
+    ("format-abandoned ef8ddb41", "resumed", Kind::Replace, "remove", "observe lock snapshot save stop"),
+    ("format-operations 65de3b7", r#""verify""#, Kind::Remove, "remove", "observe lock snapshot remove"),
+    ("format-promotion a1786ac", r#""done","step":"promote""#, Kind::Promote, "promote", "observe lock"),
+    ("format-quota 0f8f6239", "finished", Kind::Defrag, "raise-quota", "observe lock snapshot analyze"),
+    ("format-move-leader 809b9b1b", r#""done","step":"move"#, Kind::MoveLeader, "move-leader", "observe lock"),
+    ("format-restart 38284183", "finished", Kind::Restart, "wait", "start"),
+    ("format-stop bf313e8", "resumed", Kind::Stop, "stop", ""),
+];
+
+/// Reads every line of the newest journal in `directory`, and loads the run as it was before the first line with `cut`.
+fn unfinished(directory: &str, cut: &str) -> Run {
+    let whole = load_runs(&fixture("..").join(directory)).unwrap().remove(0);
+    let text = read(whole.folder.join(JOURNAL_FILE));
+    for line in text.lines() {
         parse_whole::<Entry>(line);
     }
-    assert_eq!(run.operation, engine::Kind::Recover);
-    assert_eq!(run.recovery_step, Some(engine::StepId::Unlock));
-    assert_eq!(run.outcome, Some(Outcome::Recovered));
+    let runs = tempfile::tempdir().unwrap();
+    let folder = runs.path().join(&whole.run);
+    fs::create_dir(&folder).unwrap();
+    let before = text
+        .split_inclusive('\n')
+        .take_while(|it| !it.contains(cut));
+    fs::write(folder.join(JOURNAL_FILE), String::from_iter(before)).unwrap();
+    let run = load_runs(runs.path()).unwrap().remove(0);
+    assert!(run.is_unfinished(), "{directory}");
+    run
 }
 
-/// Commit 65de3b7 added the operation and the choices to the journal.
 #[test]
-fn the_journal_of_a_removal_is_read() {
-    let runs = load_runs(&fixture("../format-operations")).unwrap();
-    for line in read(runs[0].folder.join(JOURNAL_FILE)).lines() {
-        parse_whole::<Entry>(line);
+fn an_unfinished_journal_of_each_operation_shows_what_remains() {
+    for (sample, cut, operation, step, done) in JOURNALS {
+        let run = unfinished(sample.split(' ').next().unwrap(), cut);
+        let steps = Vec::from_iter(run.done.iter().map(|it| it.0));
+        assert_eq!(
+            (run.operation, json!(run.step), json!(steps)),
+            (
+                operation,
+                json!(step),
+                json!(Vec::from_iter(done.split_whitespace()))
+            ),
+            "{sample}"
+        );
     }
-    assert_eq!(runs[0].operation, engine::Kind::Remove);
-    assert_eq!(runs[0].outcome, Some(Outcome::Removed));
 }
 
-/// First written by commit a1786ac.
+/// First written by commit d111a45, whose recoveries had events of their own.
 #[test]
-fn the_journal_of_a_promotion_is_read() {
-    let runs = load_runs(&fixture("../format-promotion")).unwrap();
-    for line in read(runs[0].folder.join(JOURNAL_FILE)).lines() {
-        parse_whole::<Entry>(line);
-    }
-    assert_eq!(runs[0].operation, engine::Kind::Promote);
-    assert_eq!(runs[0].outcome, Some(Outcome::Promoted));
+fn an_unfinished_recovery_shows_what_remains() {
+    let run = unfinished("format-recovery", r#""step":"join""#);
+    assert_eq!(
+        (run.operation, run.recovery_step),
+        (Kind::Recover, Some(StepId::Start))
+    );
+    let whole = load_runs(&fixture("../format-recovery")).unwrap().remove(0);
+    assert_eq!(whole.outcome, Some(Outcome::Recovered));
 }
 
 /// First written by commit 0f8f6239. The container's inspect data and script were shortened.
@@ -142,9 +165,6 @@ fn the_records_of_a_raised_quota_are_read() {
     let runs = load_runs(&fixture("../format-quota")).unwrap();
     assert_eq!(runs[1].outcome, Some(Outcome::Raised));
     for run in runs {
-        for line in read(run.folder.join(JOURNAL_FILE)).lines() {
-            parse_whole::<Entry>(line);
-        }
         parse_whole::<operations::defrag::QuotaRecord>(&read(run.folder.join("quota.json")));
     }
 }
@@ -154,10 +174,7 @@ fn the_records_of_a_raised_quota_are_read() {
 #[test]
 fn the_journal_of_a_leadership_transfer_is_read() {
     let runs = load_runs(&fixture("../format-move-leader")).unwrap();
-    for line in read(runs[0].folder.join(JOURNAL_FILE)).lines() {
-        parse_whole::<Entry>(line);
-    }
-    assert_eq!(runs[0].operation, engine::Kind::MoveLeader);
+    assert_eq!(runs[0].operation, Kind::MoveLeader);
     assert_eq!(runs[0].outcome, Some(Outcome::Moved));
     let record = read(runs[0].folder.join("transfer.json"));
     parse_whole::<operations::move_leader::TransferRecord>(&record);
@@ -167,10 +184,7 @@ fn the_journal_of_a_leadership_transfer_is_read() {
 #[test]
 fn the_journal_of_a_restart_is_read() {
     let run = load_runs(&fixture("../format-restart")).unwrap().remove(0);
-    for line in read(run.folder.join(JOURNAL_FILE)).lines() {
-        parse_whole::<Entry>(line);
-    }
-    assert_eq!(run.operation, engine::Kind::Restart);
+    assert_eq!(run.operation, Kind::Restart);
     assert!(run.is_unfinished());
     parse_whole::<operations::restart::Record>(&read(run.folder.join("restart.json")));
     assert_eq!(run.choices.repair.unwrap().tried.len(), 1);
@@ -190,10 +204,7 @@ fn the_survivors_of_a_plan_are_read() {
 #[test]
 fn the_journal_of_a_resumed_stop_is_read() {
     let run = load_runs(&fixture("../format-stop")).unwrap().remove(0);
-    for line in read(run.folder.join(JOURNAL_FILE)).lines() {
-        parse_whole::<Entry>(line);
-    }
-    assert_eq!((run.operation, &*run.named), (engine::Kind::Stop, "n3"));
+    assert_eq!((run.operation, &*run.named), (Kind::Stop, "n3"));
     assert_eq!(run.outcome, Some(Outcome::Stopped));
     parse_whole::<planner::Operation>(r#"{"operation":"stop","member":"n3"}"#);
 }

@@ -11,67 +11,33 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # A test compares this list with the soak entries. `slow-members` needs cgroup v1, which the runners lack.
-        task:
-          - test --require-lab --all
-          - soak inspect-round-trips
-          - soak helper-arm64
-          - soak simulation
-          - soak replace-crashes
-          - soak ssh-drops
-          - soak ssh-settings
-          - soak k3s-never-ready
-          - soak service-power-cuts
-          - soak replace-outages
-          - soak recover-cases
-          - soak recover-kubeadm
-          - soak recover-salvage
-          - soak salvage-evidence
-          - soak salvage-damage
-          - soak recover-kills
-          - soak recover-rounds
-          - soak incidents
-          - soak incident-search
-          - soak recover-histories
-          - soak faults-3.5
-          - soak statefulsets
-          - soak released-runs
-          - soak released-runs-kubeadm
-          - soak replace-pairs
-          - soak kubeadm-requests
-          - soak kubeadm-steps
-          - soak kubeadm-ssh-drops
-          - soak kubeadm-faults
-          - soak kubeadm-outages
-          - soak kubeadm-waits
-          - soak maintenance
-          - soak maintenance-kubeadm
-          - soak maintenance-quota
-          - soak full-quota
-          - soak maintenance-pauses
-          - soak kubeadm-shrink
-          - soak kubeadm-node-gone
-          - soak procedures
-          - soak procedures-kubeadm
-          - soak repair-pairs
-          - soak repair-kubeadm
-          - soak manual-procedures
-          - soak workstations
-          - soak logs-fuzz
-          - soak db-fuzz
+        share: [1, 2, 3, 4, 5]
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
-          # The released commits are built from the history.
+          # The previous release is built from the history.
           fetch-depth: 0
-      - if: matrix.task == 'soak helper-arm64' || matrix.task == 'soak workstations'
-        run: rustup target add aarch64-unknown-linux-musl x86_64-pc-windows-gnu aarch64-apple-darwin
+      - run: rustup target add aarch64-unknown-linux-musl x86_64-pc-windows-gnu aarch64-apple-darwin
       - name: Run as root, because the lab creates namespaces and engines
         run: >-
           sudo --preserve-env=HOME,CARGO_HOME,RUSTUP_HOME
-          env "PATH=$PATH" CARGO_INCREMENTAL=0 cargo xtask ${{ matrix.task }}
+          env "PATH=$PATH" CARGO_INCREMENTAL=0 cargo xtask test --require-lab --all --share ${{ matrix.share }}
+  search:
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - cargo run --profile search --package incidents -- search 1 10000
+          - cargo xtask fuzz db --seconds 600
+          - PROPTEST_CASES=12000 cargo test --workspace --test saved_logs
+          - RECOVERY_SEEDS=100000 cargo test --package recovery --lib simulation
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      - run: ${{ matrix.command }}
   upstream-etcd:
     # Current Kubernetes ships these, but the distributions from which the labs take etcd do not.
     strategy:
@@ -95,7 +61,8 @@ jobs:
       - name: Run the incidents
         run: >-
           sudo --preserve-env=HOME,CARGO_HOME,RUSTUP_HOME
-          env "PATH=$PATH" CARGO_INCREMENTAL=0 "LAB_ETCD_DIR=/opt/$RELEASE" cargo xtask soak incidents
+          env "PATH=$PATH" CARGO_INCREMENTAL=0 "LAB_ETCD_DIR=/opt/$RELEASE"
+          cargo xtask test --require-lab --all --share all scripts::on_systemd
   rancher:
     # No distribution packages these, so the other jobs use stand-ins.
     strategy:
@@ -120,4 +87,4 @@ jobs:
         run: >-
           sudo --preserve-env=HOME,CARGO_HOME,RUSTUP_HOME
           env "PATH=$PATH" CARGO_INCREMENTAL=0 ${{ matrix.variable }}=/opt/rancher/${{ matrix.program }}
-          sh -c 'cargo xtask setup && cargo test --workspace --features lab --test etcd_services -- --test-threads 1 ${{ matrix.program }}'
+          cargo xtask test --require-lab --all --test-threads 1 -E 'test(/^services::.*${{ matrix.program }}/)'

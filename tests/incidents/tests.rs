@@ -7,13 +7,28 @@ mod incidents {
     use std::path::Path;
     use std::process::Command;
 
+    use incidents::script::Platform;
     use incidents::simulated::{in_parallel, play, scripts};
 
     const PROGRAM: &str = env!("CARGO_BIN_EXE_incidents");
 
+    /// The second tier plays the other chains.
+    #[test]
+    fn a_replacement_and_a_recovery_are_resumed_at_every_point() {
+        let mut chains = scripts();
+        chains.retain(|(name, _)| ["everywhere-replace", "everywhere-recover"].contains(&&**name));
+        for played in in_parallel(chains.iter(), |it| play(Path::new(PROGRAM), &it.1)) {
+            assert_eq!(played.result, Ok(()), "{}", played.transcript);
+        }
+    }
+
     #[test]
     fn every_script_keeps_the_promises_and_matches_its_snapshot() {
-        let results = in_parallel(scripts().into_iter(), |(name, script)| {
+        let mut scripts = scripts();
+        scripts.retain(|(name, script)| {
+            !name.starts_with("everywhere-") && script.platforms.contains(&Platform::Simulated)
+        });
+        let results = in_parallel(scripts.into_iter(), |(name, script)| {
             (name, play(Path::new(PROGRAM), &script))
         });
         let mut faults = String::new();
@@ -50,7 +65,7 @@ mod incidents {
     #[test]
     fn generated_incidents_keep_the_promises() {
         let search = Command::new(PROGRAM)
-            .args(["search", "0", "199"])
+            .args(["search", "0", "19"])
             .output()
             .unwrap();
         assert!(

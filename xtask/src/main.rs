@@ -17,7 +17,6 @@ mod lab;
 mod layers;
 mod record;
 mod setup;
-mod soak;
 #[cfg(test)]
 mod source_rules;
 mod test;
@@ -63,8 +62,6 @@ enum Command {
     Install(install::Install),
     /// Install the test dependencies and run the tests
     Test(test::Test),
-    /// Run the soak tests, which take too long for CI
-    Soak(soak::Soak),
     /// Install and unpack everything the lab and the tests need
     Setup(setup::Setup),
     /// Manage a lab: a real etcd cluster for fault injection
@@ -94,7 +91,6 @@ fn run(command: Command, printer: Printer) -> Result<ExitCode, ShownError> {
         Command::Demo(demo) => demo.run(printer),
         Command::Install(install) => install.run(printer),
         Command::Test(test) => test.run(printer),
-        Command::Soak(soak) => soak.run(printer),
         Command::Setup(setup) => setup.run(printer),
         Command::Lab(lab) => lab.run(printer),
     }

@@ -38,22 +38,8 @@ fn a_release_is_built_for_every_platform_that_manifests_know() {
 }
 
 #[test]
-fn every_soak_entry_has_a_row_in_the_manual() {
-    let page = include_str!("../../docs/development/soak.md");
-    let rows = page
-        .lines()
-        .filter_map(|line| line.strip_prefix("| `")?.split('`').next());
-    let entries = crate::soak::ENTRIES.iter().map(|entry| entry.name);
-    assert_eq!(Vec::from_iter(rows), Vec::from_iter(entries));
-}
-
-#[test]
-fn every_soak_entry_is_scheduled() {
+fn every_share_is_scheduled() {
     let workflow = fs::read_to_string(folder().join("scheduled.yml")).unwrap();
-    let scheduled = workflow
-        .lines()
-        .filter_map(|line| line.trim().strip_prefix("- soak "));
-    let entries = crate::soak::ENTRIES.iter().map(|entry| entry.name);
-    let entries = entries.filter(|name| *name != "slow-members");
-    assert_eq!(Vec::from_iter(scheduled), Vec::from_iter(entries));
+    let shares = format!("share: {:?}", Vec::from_iter(1..=lab::SHARES));
+    assert!(workflow.contains(&shares), "{shares}");
 }

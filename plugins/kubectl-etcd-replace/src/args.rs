@@ -3,7 +3,6 @@
 //! The flags of every command that looks at a member or changes one.
 
 use std::path::PathBuf;
-use std::rc::Rc;
 use std::time::Duration;
 
 use base::error::ShownError;
@@ -15,7 +14,7 @@ use engine::command::Mode;
 use engine::interrupt::cancel_on_interrupt;
 use engine::journal::runs_directory;
 use engine::output::Format;
-use engine::{Choices, Environment, NetworkBackend, Options};
+use engine::{Choices, Environment, Options};
 use planner::RefusalId;
 
 use crate::overrides::{self, Overrides};
@@ -174,7 +173,6 @@ pub fn environment(
             ..settings
         },
         printer,
-        backend: Rc::new(NetworkBackend),
     })
 }
 

@@ -12,9 +12,10 @@ use tokio::task::JoinHandle;
 
 use crate::simulation::helper::{self, INSPECTOR_PID};
 use crate::simulation::node::address;
+use crate::simulation::points::Change;
+use crate::simulation::port;
 use crate::simulation::programs::Output;
 use crate::simulation::world::world;
-use crate::simulation::{port, workstation};
 
 /// How long a host takes to give up on a neighbour that does not answer.
 pub const NO_ROUTE_TIME: Duration = Duration::from_secs(3);
@@ -45,8 +46,11 @@ impl Channel {
 pub async fn serve(node: Node, stream: DuplexStream) -> Option<()> {
     let (mut reader, mut writer) = tokio::io::split(stream);
     let (sender, mut outgoing) = unbounded_channel::<Vec<u8>>();
+    let dropped = world().machine(node).dropped_logins;
+    let check_login = || (world().machine(node).dropped_logins == dropped).then_some(());
     let send = async {
         while let Some(frame) = outgoing.recv().await {
+            check_login()?;
             writer.write_all(&frame).await.ok()?;
         }
         None
@@ -56,6 +60,7 @@ pub async fn serve(node: Node, stream: DuplexStream) -> Option<()> {
         loop {
             let mut header = [0; 6];
             reader.read_exact(&mut header).await.ok()?;
+            check_login()?;
             let (kind, id, number) = frames::parse(header);
             let mut payload = vec![
                 0;
@@ -72,10 +77,7 @@ pub async fn serve(node: Node, stream: DuplexStream) -> Option<()> {
             };
             match (kind, processes.get(&id)) {
                 (frames::START, _) => {
-                    workstation::pause_if_due();
-                    if world().network.disconnected.contains(&node) {
-                        return None;
-                    }
+                    (!world().network.disconnected.contains(&node)).then_some(())?;
                     let (input, stdin) = unbounded_channel();
                     processes.insert(
                         id,
@@ -127,8 +129,13 @@ async fn run(
         }
         ["connect", target @ ..] => connect(node, target, stdin, &channel).await,
         _ => {
+            let change = helper::change_in(words).map(Change::begin);
             world().commit_databases();
-            helper::run(node, words, &input).await
+            let output = helper::run(node, words, &input).await;
+            if let Some(change) = change {
+                change.end();
+            }
+            output
         }
     };
     channel.send(frames::DATA, &output.stdout);

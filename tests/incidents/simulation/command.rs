@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! The command line of the simulated runner.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::Parser;
@@ -10,9 +10,9 @@ use incidents::simulated::IMPOSSIBLE;
 use incidents::{Fault, Incident, generator};
 use rustix::process::{Resource, Rlimit, setrlimit};
 
-use crate::simulation::{clock, search, site, streams, workstation};
+use crate::simulation::{clock, search, server, site, streams, workstation};
 
-const MAX_PROCESSOR_SECONDS: u64 = 30;
+const MAX_PROCESSOR_SECONDS: u64 = 180;
 
 /// Play incidents on a simulated etcd cluster
 #[derive(Parser)]
@@ -23,19 +23,31 @@ enum Command {
     Generate { seed: u64 },
     /// Play the generated incidents of a range of seeds, and print a short script for each kind of violation
     Search { first: u64, last: u64 },
+    #[command(hide = true)]
+    Serve,
 }
 
 pub fn run() -> ExitCode {
-    let fault = match Command::parse() {
-        Command::Search { first, last } => return search::run(first..=last),
+    match Command::parse() {
+        Command::Search { first, last } => search::run(first..=last),
         Command::Generate { seed } => {
             print!("{}", generator::incident(seed));
-            return ExitCode::SUCCESS;
+            ExitCode::SUCCESS
         }
-        Command::Play { script } => match play(&script) {
-            Ok(()) => return ExitCode::SUCCESS,
-            Err(fault) => fault,
+        Command::Play { script } => match std::fs::read_to_string(&script) {
+            Ok(text) => play(&text),
+            Err(error) => {
+                eprintln!("{}: {error}", script.display());
+                ExitCode::from(IMPOSSIBLE)
+            }
         },
+        Command::Serve => server::run(),
+    }
+}
+
+pub fn play(text: &str) -> ExitCode {
+    let Err(fault) = play_to_end(text) else {
+        return ExitCode::SUCCESS;
     };
     let (code, text) = match fault {
         Fault::Impossible(text) => (IMPOSSIBLE, text),
@@ -45,9 +57,7 @@ pub fn run() -> ExitCode {
     ExitCode::from(code)
 }
 
-fn play(path: &Path) -> Result<(), Fault> {
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| Fault::Impossible(format!("{}: {error}", path.display())))?;
+fn play_to_end(text: &str) -> Result<(), Fault> {
     let script: Script = text.parse().map_err(Fault::Impossible)?;
     // The plugins sync every file, which costs nothing in memory. They also want room for a snapshot.
     let has_room =

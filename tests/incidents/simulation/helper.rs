@@ -10,11 +10,12 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use incidents::script::Node;
+use incidents::script::{Disk, Node};
 use machine::requests::{Request, TrialEnd};
 use serde_json::{Value, json};
 
 use crate::simulation::clock;
+use crate::simulation::node::DATA_DIR;
 use crate::simulation::programs::{self, Output, below_root, run_real};
 use crate::simulation::results::Input;
 use crate::simulation::streams::memory_file;
@@ -37,6 +38,9 @@ const SIMULATED: [&str; 12] = [
     "version",
 ];
 
+/// The commands of the real helper that change nothing.
+const READS: [&str; 5] = ["stat", "tree", "read", "head", "probe"];
+
 static HELPER: LazyLock<File> = LazyLock::new(|| {
     executable(
         &node_helper::HelperSource::default()
@@ -46,6 +50,11 @@ static HELPER: LazyLock<File> = LazyLock::new(|| {
 });
 static INSPECTOR: LazyLock<File> =
     LazyLock::new(|| executable(inspector::binary(std::env::consts::ARCH).unwrap()));
+
+pub fn unpack_programs() {
+    LazyLock::force(&HELPER);
+    LazyLock::force(&INSPECTOR);
+}
 
 fn executable(binary: &[u8]) -> File {
     let mut file = memory_file();
@@ -61,6 +70,29 @@ pub fn is_inspector(program: &str) -> bool {
     program == format!("/proc/{INSPECTOR_PID}/exe")
 }
 
+fn is_real(command: &[&str]) -> bool {
+    !SIMULATED.contains(&command[0]) && command[0] != "detach"
+}
+
+/// A name for what these words change on a node.
+pub fn change_in<'a>(words: &[&'a str]) -> Option<&'a str> {
+    match words {
+        ["detach", ..] => Some("detach"),
+        ["exec", command @ ..] => {
+            let mut after = command.iter().skip_while(|it| **it != "systemctl");
+            let verb = after.find(|it| ["start", "stop", "restart", "daemon-reload"].contains(it));
+            let script = command
+                .iter()
+                .find(|it| it.contains("systemctl ") && !it.contains("journalctl"));
+            verb.copied().or(script.map(|_| "script"))
+        }
+        _ => {
+            let mut commands = words.split(|word| *word == "--");
+            Some(commands.find(|it| is_real(it) && !READS.contains(&it[0]))?[0])
+        }
+    }
+}
+
 /// Runs a chain of commands, up to the first that fails.
 pub async fn run(node: Node, words: &[&str], input: &[u8]) -> Output {
     match words {
@@ -71,7 +103,6 @@ pub async fn run(node: Node, words: &[&str], input: &[u8]) -> Output {
         _ => {}
     }
     let commands = Vec::from_iter(words.split(|word| *word == "--"));
-    let is_real = |command: &[&str]| !SIMULATED.contains(&command[0]) && command[0] != "detach";
     let mut all = Output::default();
     for group in commands.chunk_by(|a, b| is_real(a) && is_real(b)) {
         let output = match is_real(group[0]) {
@@ -101,13 +132,17 @@ impl World {
         let machine = self.machine(node);
         let (words, root) = (commands.join(&"--"), machine.root.clone());
         let run = || run_real(&mut command_for(&HELPER), &words, input, &root);
-        if commands
-            .iter()
-            .all(|it| ["stat", "tree", "read", "head", "probe"].contains(&it[0]))
-        {
+        if commands.iter().all(|it| READS.contains(&it[0])) {
             return machine
                 .results
                 .get_or_run(words.join(" "), Input::Contents, run);
+        }
+        let needs_room = |it: &&[&str]| it[0] == "write" && it[1].starts_with(DATA_DIR);
+        if machine.disk == Disk::Full && commands.iter().any(needs_room) {
+            return Output {
+                code: 1,
+                ..Output::of(line(&failure(commands[0][0], libc::ENOSPC)))
+            };
         }
         let output = run();
         machine.note_changes();

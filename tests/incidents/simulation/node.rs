@@ -7,13 +7,14 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use incidents::script::{Cluster, Node, Release};
-use incidents::site::{DATA_DIR, SETTINGS_FILE};
+use incidents::script::{Cluster, Disk, Node, Release};
 
 use crate::simulation::clock;
 use crate::simulation::etcd::{Pid, Settings};
 use crate::simulation::results::Results;
 
+pub const DATA_DIR: &str = "/var/lib/etcd";
+pub const SETTINGS_FILE: &str = "/etc/etcd/etcd.env";
 pub const UNIT_FILE: &str = "/etc/systemd/system/etcd.service";
 pub const ETCD: &str = "/usr/bin/etcd";
 pub const ETCDCTL: &str = "/usr/bin/etcdctl";
@@ -40,6 +41,10 @@ pub struct Machine {
     pub journal: Vec<(Duration, String)>,
     /// The inode on which a node helper holds the database's lock.
     pub locked_inode: Option<u64>,
+    /// The disk of the data directory. The helper cannot write to a full one, but etcd has reserved room.
+    pub disk: Disk,
+    /// Counts the times that all ssh connections have ended.
+    pub dropped_logins: u32,
     pub results: Results,
 }
 
@@ -69,6 +74,8 @@ impl Machine {
             drop_ins: BTreeMap::new(),
             journal: Vec::new(),
             locked_inode: None,
+            disk: Disk::Free,
+            dropped_logins: 0,
             results: Results::default(),
         };
         let (client, peer) = (format!("http://{}:2379", address(node)), peer_url(node));
@@ -164,8 +171,11 @@ impl Machine {
     /// What the next start would use.
     pub fn settings(&self) -> Settings {
         let mut flags = BTreeMap::new();
+        let mut texts = Vec::from_iter(self.directives("Environment=").map(str::to_owned));
         for path in self.environment_files() {
-            let text = fs::read_to_string(self.path(path)).unwrap_or_default();
+            texts.push(fs::read_to_string(self.path(path)).unwrap_or_default());
+        }
+        for text in texts {
             for (name, value) in text
                 .lines()
                 .filter_map(|it| it.strip_prefix("ETCD_")?.split_once('='))
@@ -251,6 +261,10 @@ impl Machine {
             (
                 "NeedDaemonReload",
                 if needs_reload { "yes" } else { "no" }.to_owned(),
+            ),
+            (
+                "Environment",
+                Vec::from_iter(self.directives("Environment=")).join(" "),
             ),
             ("NRestarts", self.restarts.to_string()),
             (

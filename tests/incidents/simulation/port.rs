@@ -9,11 +9,22 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::simulation::etcd::{Call, Pid, Progress};
-use crate::simulation::workstation::{self, keeping_quorum};
+use crate::simulation::points::Change;
+use crate::simulation::workstation::keeping_quorum;
 use crate::simulation::world::{TICK, world};
 
 /// Without it, a loop that ends at a deadline would never see time pass.
 const LATENCY: Duration = Duration::from_millis(1);
+
+const CHANGES: [&str; 7] = [
+    "Compact",
+    "Defragment",
+    "MemberAdd",
+    "MemberPromote",
+    "MemberRemove",
+    "MoveLeader",
+    "Txn",
+];
 
 /// Whether the process exists, and its node can be reached.
 fn is_reachable(pid: Pid) -> bool {
@@ -78,7 +89,7 @@ async fn serve_call(
     }
     let method = request.uri().path().rsplit('/').next()?;
     let mut call = Call::new(pid, method, body.split_off(5));
-    workstation::pause_if_due();
+    let change = CHANGES.contains(&method).then(|| Change::begin(method));
     sleep(LATENCY).await;
     let answer = loop {
         is_reachable(pid).then_some(())?;
@@ -91,6 +102,9 @@ async fn serve_call(
             Progress::Waiting | Progress::Closed => sleep(TICK).await,
         }
     };
+    if let Some(change) = change {
+        change.end();
+    }
     let head = http::Response::builder().header("content-type", "application/grpc");
     let mut stream = sender.send_response(head.body(()).ok()?, false).ok()?;
     let mut trailers = http::HeaderMap::new();

@@ -227,6 +227,10 @@ impl World {
             ),
             // These look for files of another owner, for large files and for peers that no list names.
             ["true"] | ["find" | "ss", ..] | ["timeout", _, "du", ..] => Output::default(),
+            ["systemd-analyze", "condition", ..] => match machine.assertions_hold() {
+                true => Output::of("Asserts succeeded.\n"),
+                false => Output::failed(1, "Asserts failed.\n"),
+            },
             ["kubelet", ..] => Output::failed(NOT_INSTALLED, ""),
             [ETCD, "--version"] => Output::of(format!("etcd Version: {version}\n")),
             [ETCD, "--help"] => Output::default(),

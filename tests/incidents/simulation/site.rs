@@ -8,15 +8,14 @@ use std::time::Duration;
 
 use etcd_client::proto as pb;
 use incidents::ledger::{Ledger, PREFIX};
-use incidents::script::{Cluster, Control, Node, Origin};
-use incidents::site::{
-    Change, DATA_DIR, Keys, Link, Member, Output, SETTINGS_FILE, Server, Site, Transaction,
-};
+use incidents::pause::{self, Pause};
+use incidents::script::{Cluster, Control, Disk, Node, Origin};
+use incidents::site::{Change, Keys, Link, Member, Output, Server, Site, Transaction, set_in_file};
 use prost::Message;
 
 use crate::simulation::clock;
 use crate::simulation::etcd::{Call, Progress, restore_snapshot};
-use crate::simulation::node::{initial_cluster, peer_url};
+use crate::simulation::node::{DATA_DIR, SETTINGS_FILE, initial_cluster, peer_url};
 use crate::simulation::workstation::{self, Running};
 use crate::simulation::world::{TICK, World, Writer, world};
 
@@ -59,7 +58,7 @@ impl Simulated {
     }
 
     fn grow(&mut self, node: Node) {
-        let (first, path) = (Node(0), self.path(node, SETTINGS_FILE));
+        let (first, path) = (Node(0), world().machine(node).path(SETTINGS_FILE));
         let mut settings = fs::read_to_string(&path).unwrap();
         let all = initial_cluster((0..world().machines.len()).map(Node));
         settings = settings.replace(&all, &initial_cluster((0..=node.0).map(Node)));
@@ -168,8 +167,21 @@ fn to_request(transaction: &Transaction) -> pb::PbTxnRequest {
 }
 
 impl Site for Simulated {
-    fn path(&self, node: Node, path: &str) -> PathBuf {
-        world().machine(node).path(path)
+    fn data_dir(&self, node: Node) -> PathBuf {
+        world().machine(node).path(DATA_DIR)
+    }
+
+    fn copy_dir(&self, node: Node) -> PathBuf {
+        world().machine(node).path("/var/tmp/old")
+    }
+
+    fn access(&self) -> String {
+        let nodes = (0..world().machines.len()).map(Node);
+        Vec::from_iter(nodes.map(|node| format!("--ssh {node}"))).join(" ")
+    }
+
+    fn member_name(&self, node: Node) -> String {
+        node.to_string()
     }
 
     fn home(&self) -> PathBuf {
@@ -198,6 +210,31 @@ impl Site for Simulated {
         };
     }
 
+    fn set(&mut self, node: Node, variable: &str, value: &str) {
+        set_in_file(&world().machine(node).path(SETTINGS_FILE), variable, value);
+        self.sync_files();
+    }
+
+    fn cut_power(&mut self, node: Node) {
+        world().cut_power(node);
+    }
+
+    fn set_disk(&mut self, node: Node, disk: Disk) -> Result<(), String> {
+        world().machine(node).disk = disk;
+        Ok(())
+    }
+
+    fn leftovers(&mut self, node: Node) -> Vec<String> {
+        let mut world = world();
+        let machine = world.machine(node);
+        let mut left = Vec::from_iter(machine.drop_ins_on_disk().into_keys());
+        left.retain(|it| !it.contains("quota"));
+        if machine.is_database_locked() {
+            left.push("the lock on the database".to_owned());
+        }
+        left
+    }
+
     fn is_running(&mut self, node: Node) -> bool {
         world().service_pid(node).is_some()
     }
@@ -214,7 +251,7 @@ impl Site for Simulated {
         let flags = [
             ("name", node.to_string()),
             ("initial-cluster", initial_cluster(nodes.iter().copied())),
-            ("data-dir", directory.to_owned()),
+            ("data-dir", format!("{DATA_DIR}/{directory}")),
         ];
         let flags = BTreeMap::from(flags.map(|(flag, value)| (flag.to_owned(), value)));
         restore_snapshot(snapshot, &world().machine(node).settings_with(flags)).unwrap();
@@ -312,7 +349,7 @@ impl Site for Simulated {
         world().writer = None;
     }
 
-    fn run(&mut self, command: &str, pause_at: Option<&str>) -> Option<Output> {
+    fn run(&mut self, command: &str, pause: &Pause) -> pause::Progress {
         // The operator needs a moment to type, and a run is named after its second.
         self.sleep(Duration::from_secs(2));
         let words = shlex::split(&command.replace('~', self.home().to_str().unwrap())).unwrap();
@@ -325,7 +362,7 @@ impl Site for Simulated {
                 .unwrap();
             let output = world().run(node, rest.trim_prefix(&["sudo"]));
             let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-            return Some(Output {
+            return pause::Progress::Ended(Output {
                 text,
                 code: output.code as i32,
             });
@@ -344,10 +381,21 @@ impl Site for Simulated {
             !words.iter().any(is_direct),
             "the simulation has no route for {command}"
         );
-        let running = Running::start(&words[1..], pause_at);
-        let output = running.wait();
-        self.paused = output.is_none().then_some(running);
-        output
+        let running = Running::start(&words[1..], pause);
+        let progress = running.wait();
+        self.paused = matches!(progress, pause::Progress::PausedAt(_)).then_some(running);
+        progress
+    }
+
+    fn press_ctrl_c(&mut self) {
+        let process = rustix::process::getpid();
+        rustix::process::kill_process(process, rustix::process::Signal::INT).unwrap();
+    }
+
+    fn drop_ssh(&mut self) {
+        for machine in &mut world().machines {
+            machine.dropped_logins += 1;
+        }
     }
 
     fn continue_paused(&mut self) -> Output {

@@ -29,6 +29,10 @@ fn redirect(targets: [i32; 2]) {
     }
 }
 
+pub fn redirect_to(files: &[File; 2]) {
+    redirect(files.each_ref().map(File::as_raw_fd));
+}
+
 /// Sends both streams to `file`.
 pub fn capture(file: &File) {
     LazyLock::force(&ORIGINAL);

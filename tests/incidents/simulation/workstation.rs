@@ -6,15 +6,17 @@ use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Mutex, mpsc};
+use std::sync::mpsc;
 use std::time::{Duration, SystemTime};
 use std::{env, thread};
 
+use incidents::pause::{Pause, Progress};
 use incidents::script::Node;
-use incidents::site::{Output, count_in_journals, runs};
+use incidents::site::{Output, runs};
 use tokio::io::DuplexStream;
 
 use crate::simulation::node::{address, use_simulated_times};
+use crate::simulation::points::{self, Event};
 use crate::simulation::world::{TICK, World, world};
 use crate::simulation::{agent, clock, streams};
 
@@ -25,14 +27,6 @@ const PLUGINS: [(&str, Main); 2] = [
     ("etcd-replace", kubectl_etcd_replace::run),
 ];
 
-struct Pause {
-    mark: String,
-    count: usize,
-    events: mpsc::Sender<Option<u8>>,
-    resumed: mpsc::Receiver<()>,
-}
-
-static PAUSE: Mutex<Option<Pause>> = Mutex::new(None);
 /// Whether a task of the current command keeps the world in step with the clock.
 static IS_TICKING: AtomicBool = AtomicBool::new(false);
 
@@ -111,14 +105,13 @@ impl machine::StandIn for Network {
 
 pub struct Running {
     output: File,
-    /// `None` for a pause, and otherwise the exit code.
-    events: mpsc::Receiver<Option<u8>>,
+    events: mpsc::Receiver<Event>,
     resume: mpsc::Sender<()>,
 }
 
 impl Running {
     /// `words` follow `kubectl`.
-    pub fn start(words: &[String], pause_at: Option<&str>) -> Self {
+    pub fn start(words: &[String], pause: &Pause) -> Self {
         let (name, run) = PLUGINS
             .into_iter()
             .find(|(name, _)| *name == words[0])
@@ -128,18 +121,13 @@ impl Running {
             .chain(words[1..].iter().map(OsString::from));
         let arguments = Vec::from_iter(arguments);
         let ((sender, events), (resume, resumed)) = (mpsc::channel(), mpsc::channel());
-        *PAUSE.lock().unwrap() = pause_at.map(|mark| Pause {
-            mark: mark.to_owned(),
-            count: count_in_journals(&home(), mark),
-            events: sender.clone(),
-            resumed,
-        });
+        points::arm(pause.clone(), sender.clone(), resumed);
         let output = streams::memory_file();
         clock::reseed();
         streams::capture(&output);
         let thread = thread::Builder::new().stack_size(cli::STACK_BYTES);
         thread
-            .spawn(move || sender.send(Some(run(arguments))))
+            .spawn(move || sender.send(Event::Exited(run(arguments))))
             .unwrap();
         Self {
             output,
@@ -148,20 +136,25 @@ impl Running {
         }
     }
 
-    /// Returns `None` if the command has paused.
-    pub fn wait(&self) -> Option<Output> {
-        let code = self.events.recv().unwrap();
+    pub fn wait(&self) -> Progress {
+        let event = self.events.recv().unwrap();
         streams::release();
-        let code = code?.into();
+        let code = match event {
+            Event::Exited(code) => code.into(),
+            Event::Paused(point) => return Progress::PausedAt(point),
+        };
         use_simulated_times(&home());
         let text = streams::text_of(&self.output).replace(home().to_str().unwrap(), "~");
-        Some(Output { text, code })
+        Progress::Ended(Output { text, code })
     }
 
     pub fn resume(&self) -> Output {
         streams::capture(&self.output);
         self.resume.send(()).unwrap();
-        self.wait().unwrap()
+        match self.wait() {
+            Progress::Ended(output) => output,
+            Progress::PausedAt(_) => unreachable!("a command pauses once"),
+        }
     }
 
     /// Its thread never runs again, so no destructor cleans up after it.
@@ -171,20 +164,6 @@ impl Running {
         let mut world = world();
         for pid in world.lone_servers.clone().into_values() {
             world.kill(pid);
-        }
-    }
-}
-
-/// Blocks the command's thread if its journal has reached the step at which the script pauses it.
-pub fn pause_if_due() {
-    let is_due = |it: &mut Pause| count_in_journals(&home(), &it.mark) > it.count;
-    let Some(pause) = PAUSE.lock().unwrap().take_if(is_due) else {
-        return;
-    };
-    pause.events.send(None).unwrap();
-    if pause.resumed.recv().is_err() {
-        loop {
-            thread::park();
         }
     }
 }

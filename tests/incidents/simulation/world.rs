@@ -10,12 +10,11 @@ use std::time::Duration;
 use etcd_client::proto as pb;
 use incidents::ledger::Ledger;
 use incidents::script::{Cluster, Control, Node};
-use incidents::site::DATA_DIR;
 use prost::Message as _;
 
 use crate::simulation::clock;
 use crate::simulation::etcd::{Call, Exit, Network, Pid, Progress, Settings};
-use crate::simulation::node::{Machine, UnitState, use_simulated_times};
+use crate::simulation::node::{DATA_DIR, Machine, UnitState, use_simulated_times};
 
 pub const TICK: Duration = Duration::from_millis(250);
 const RESTART_DELAY: Duration = Duration::from_secs(5);
@@ -233,6 +232,17 @@ impl World {
             (Control::Stop | Control::Kill, None) => self.machine(node).state = UnitState::Inactive,
         }
         true
+    }
+
+    pub fn cut_power(&mut self, node: Node) {
+        self.control(node, Control::Kill);
+        if let Some(pid) = self.lone_servers.get(&node) {
+            self.kill(*pid);
+        }
+        let machine = self.machine(node);
+        (machine.locked_inode, machine.drop_ins) = (None, machine.drop_ins_on_disk());
+        machine.dropped_logins += 1;
+        self.control(node, Control::Start);
     }
 
     pub fn set_frozen(&mut self, pid: Pid, is_frozen: bool) {

@@ -3,11 +3,13 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::os::unix::fs::DirEntryExt as _;
 
 use serde_json::Value;
 
 use crate::ledger::{PREFIX, is_from_script};
 use crate::operator::REPAIR;
+use crate::pause::{Pause, Progress};
 use crate::play::{Fault, Incident, ensure};
 use crate::site::{Change, Server, Site, Transaction, runs};
 
@@ -15,7 +17,8 @@ impl<S: Site> Incident<S> {
     /// Whether the machines that exist are the voters of one cluster, each under its own name.
     pub(crate) fn is_whole(&mut self) -> bool {
         let nodes = self.nodes();
-        let expected = BTreeSet::from_iter(nodes.iter().map(|it| (it.to_string(), false)));
+        let expected =
+            BTreeSet::from_iter(nodes.iter().map(|it| (self.site.member_name(*it), false)));
         self.disconnected.is_subset(&self.destroyed)
             && nodes.into_iter().all(|node| {
                 let members = self.site.members(node).unwrap_or_default();
@@ -41,13 +44,15 @@ impl<S: Site> Incident<S> {
                 .map_err(broken)?;
         }
         let mut all = Vec::new();
-        for node in &nodes {
+        // API servers keep writing other keys, so only the order of the revisions is known.
+        for node in nodes.iter().chain(&nodes[..1]) {
             let keys = self.retry(|site| site.read(Server::Service(*node)));
             all.push(keys.map_err(broken)?);
         }
         let stored = &all[0];
         ensure(
-            all.iter().all(|it| it == stored),
+            all.iter().all(|it| it.values == stored.values)
+                && all.is_sorted_by_key(|it| it.revision),
             "the voters have different data",
         )?;
 
@@ -68,11 +73,15 @@ impl<S: Site> Incident<S> {
 
         let (home, repair) = (self.site.home(), self.with_access(REPAIR));
         let earlier_runs = runs(&home).len();
-        let again = self.site.run(&repair, None).unwrap_or_default();
+        let Progress::Ended(again) = self.site.run(&repair, &Pause::Never) else {
+            unreachable!("it has no point to pause at");
+        };
         ensure(
             again.code == 0 && runs(&home).len() == earlier_runs,
             format!("a second repair has found work\n{}", again.text),
         )?;
+
+        self.check_leftovers()?;
 
         let kept = stored.values.keys().filter(|it| is_from_script(it)).count();
         let names = lost_keys.iter().filter(|it| is_from_script(it));
@@ -87,6 +96,41 @@ impl<S: Site> Incident<S> {
             nodes.len()
         ));
         Ok(())
+    }
+
+    pub(crate) fn check_leftovers(&mut self) -> Result<(), Fault> {
+        for node in self.reachable_nodes() {
+            let mut left = self.site.leftovers(node);
+            for entry in fs::read_dir(self.site.data_dir(node)).unwrap() {
+                let name = entry.unwrap().file_name().into_string().unwrap();
+                // The helper in a pod's volume removes itself once it is idle.
+                if name.contains("kubectl-etcd") && !name.starts_with(".kubectl-etcd-helper-") {
+                    left.push(name);
+                }
+            }
+            ensure(
+                left.is_empty(),
+                format!("a run has left something behind\n{node}: {left:?}"),
+            )?;
+        }
+        Ok(())
+    }
+
+    /// The inodes of the directories with a member's files, wherever they are in the data directories.
+    pub(crate) fn member_directories(&self) -> BTreeSet<u64> {
+        let mut inodes = BTreeSet::new();
+        for node in self.reachable_nodes() {
+            for entry in fs::read_dir(self.site.data_dir(node))
+                .into_iter()
+                .flatten()
+                .flatten()
+            {
+                if entry.file_name().to_string_lossy().starts_with("member") {
+                    inodes.insert(entry.ino());
+                }
+            }
+        }
+        inodes
     }
 
     /// The keys that the runs have listed as given up.

@@ -11,7 +11,7 @@ use crate::ledger::is_from_script;
 use crate::play::{Fault, Incident, ensure};
 use crate::screen;
 use crate::script::{Files, Node};
-use crate::site::{DATA_DIR, Site};
+use crate::site::Site;
 
 #[derive(Debug, Default)]
 pub(crate) struct Condition {
@@ -57,7 +57,7 @@ impl<S: Site> Incident<S> {
     pub(crate) fn conditions(&mut self) -> BTreeMap<Node, Condition> {
         let mut conditions = BTreeMap::new();
         for node in self.reachable_nodes() {
-            let directory = self.site.path(node, DATA_DIR);
+            let directory = self.site.data_dir(node);
             let log = beginning(&directory.join(FIRST_SEGMENT));
             let mut condition = Condition::of(&directory.join(Files::Database.path()));
             condition.is_broken |= !numbers(&log, ALTERED).is_empty();
@@ -79,7 +79,7 @@ impl<S: Site> Incident<S> {
         for row in table.unwrap_or_default().lines() {
             let named = before
                 .iter()
-                .find(|it| row.starts_with(&format!("{} ", it.0)));
+                .find(|it| row.starts_with(&format!("{} ", self.site.member_name(*it.0))));
             intact.extend(named.filter(|_| row.ends_with(" intact")));
         }
         for (node, own) in &intact {
@@ -106,14 +106,13 @@ impl<S: Site> Incident<S> {
         }
 
         // With fewer hosts, a command cannot know of a member that has left to run alone.
-        let sees_all = self
-            .nodes()
-            .iter()
-            .all(|it| command.contains(&format!("--ssh {it}")));
+        let is_named = |it: &Node| command.contains(&format!("--ssh {it}"));
+        let sees_all = !command.contains("--ssh") || self.nodes().iter().all(is_named);
         let is_healthy = code == 0 && sees_all && screen::last_verdict(&text) == Some("HEALTHY");
         let mut compared = self.reachable_nodes();
         compared.retain(|it| self.site.is_running(*it));
-        let is_caught_up = |it: &Node| text.contains(&format!("{it}: It has caught up"));
+        let names = Vec::from_iter(self.cluster.nodes().map(|it| self.site.member_name(it)));
+        let is_caught_up = |it: &Node| text.contains(&format!("{}: It has caught up", names[it.0]));
         if !is_healthy && !compared.iter().any(is_caught_up) {
             return Ok(());
         }
@@ -124,7 +123,7 @@ impl<S: Site> Incident<S> {
                 .filter_map(|it| it.strip_prefix("- ")?.split_once(": "));
             subjects
                 .flat_map(|it| it.0.split(", "))
-                .any(|it| it == node.to_string())
+                .any(|it| it == names[node.0])
         };
         compared.retain(|it| is_caught_up(it) || !is_reported(it));
         let mut data = Vec::new();

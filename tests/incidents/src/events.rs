@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Carries out each step of a script with what both sites provide.
+//! Carries out each step of a script with what a site provides.
 
-use std::fs;
 use std::time::Duration;
 
+use crate::pause::Pause;
 use crate::play::{Fault, Incident, SETTLE_TIME, ensure};
 use crate::script::{Control, Damage, Files, Node, Step};
-use crate::site::{Change, Link, Member, SETTINGS_FILE, Server, Site, Transaction};
+use crate::site::{Change, Link, Member, Server, Site, Transaction};
 
 const ATTEMPTS: usize = 8;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -27,6 +27,7 @@ impl<S: Site> Incident<S> {
                 let server = Server::Service(self.serving()?);
                 self.put(server, *count)?;
             }
+            Step::Wait(seconds) => self.site.sleep(Duration::from_secs(*seconds)),
             Step::Writer => self.has_writer = true,
             Step::Compact => {
                 let server = Server::Service(self.serving()?);
@@ -75,6 +76,15 @@ impl<S: Site> Incident<S> {
                 self.destroyed.insert(*node);
                 self.site.sleep(SETTLE_TIME);
             }
+            Step::PowerCut(node) => self.site.cut_power(*node),
+            Step::Inject(node, fault) => {
+                self.site.inject(*node, fault).map_err(Fault::Impossible)?;
+            }
+            Step::SetDisk(node, disk) => {
+                self.site
+                    .set_disk(*node, *disk)
+                    .map_err(Fault::Impossible)?;
+            }
             Step::Remove(node) => self.remove(*node)?,
             Step::Rejoin(node) => {
                 self.site.control(*node, Control::Kill);
@@ -86,16 +96,25 @@ impl<S: Site> Incident<S> {
             Step::AddUnstarted(node) => self.change(&Change::AddVoter(*node))?,
             Step::LastWrite(node) => self.last_write(*node)?,
             Step::Force(node) => self.force(*node)?,
-            Step::Set(node, variable, value) => self.set(*node, variable, value),
+            Step::Set(node, variable, value) => self.site.set(*node, variable, value),
             Step::Damage(node, damage) => self.damage(*node, damage)?,
             Step::Access(flags) => self.access.clone_from(flags),
             Step::OtherOperator => self.change_operator(),
-            Step::Command(line) => self.command(line, None)?,
-            Step::Pause { step, command } => {
-                let mark = format!(r#""event":"step","step":"{step}""#);
-                self.command(command, Some(&mark))?;
+            Step::Command(line) => self.command(&self.with_names(line), &Pause::Never)?,
+            Step::Pause { point, command } => {
+                self.members_before = self.sorted_members();
+                self.command(&self.with_names(command), &Pause::At(point.clone()))?;
             }
-            Step::Continue | Step::Interrupt => self.end_pause(step)?,
+            Step::Everywhere {
+                points,
+                events,
+                command,
+            } => {
+                self.everywhere(*points, events, &self.with_names(command))?;
+            }
+            Step::DropSsh => self.site.drop_ssh(),
+            Step::Continue | Step::Interrupt | Step::CtrlC => self.end_pause(step)?,
+            Step::RollBack => self.roll_back()?,
             Step::Choose(choice) => self.choose(*choice)?,
             Step::Expect(is_shown, text) => {
                 let words = Vec::from_iter(self.last_output.text.split_whitespace());
@@ -105,6 +124,7 @@ impl<S: Site> Incident<S> {
                     format!("the output {fault} a text\n{text}"),
                 )?;
             }
+            Step::Exits(code) => ensure(self.last_output.code == *code, "the exit code is wrong")?,
             Step::Follow(choice) => self.follow(*choice)?,
         }
         Ok(())
@@ -186,7 +206,8 @@ impl<S: Site> Incident<S> {
 
     fn fill(&mut self) -> Result<(), Fault> {
         for node in self.nodes() {
-            self.set(node, "ETCD_QUOTA_BACKEND_BYTES", &QUOTA_BYTES.to_string());
+            self.site
+                .set(node, "ETCD_QUOTA_BACKEND_BYTES", &QUOTA_BYTES.to_string());
             self.site.control(node, Control::Stop);
             self.site.control(node, Control::Start);
             self.site.sleep(SETTLE_TIME);
@@ -226,11 +247,13 @@ impl<S: Site> Incident<S> {
         for peer in self.cluster.nodes() {
             let url = self.site.peer_url(peer);
             if peer == node || members.iter().any(|member| member.peer_url == url) {
-                peers.push(format!("{peer}={url}"));
+                peers.push(format!("{}={url}", self.site.member_name(peer)));
             }
         }
-        self.set(node, "ETCD_INITIAL_CLUSTER", &peers.join(","));
-        self.set(node, "ETCD_INITIAL_CLUSTER_STATE", "existing");
+        self.site
+            .set(node, "ETCD_INITIAL_CLUSTER", &peers.join(","));
+        self.site
+            .set(node, "ETCD_INITIAL_CLUSTER_STATE", "existing");
         self.site.control(node, Control::Start);
         self.site.sleep(SETTLE_TIME);
         Ok(())
@@ -241,25 +264,10 @@ impl<S: Site> Incident<S> {
         self.begin_damage();
         for value in ["true", ""] {
             self.site.control(node, Control::Stop);
-            self.set(node, "ETCD_FORCE_NEW_CLUSTER", value);
+            self.site.set(node, "ETCD_FORCE_NEW_CLUSTER", value);
             self.site.control(node, Control::Start);
             self.site.sleep(SETTLE_TIME);
         }
         self.note_discarded(node, Server::Service(node))
-    }
-
-    fn set(&mut self, node: Node, variable: &str, value: &str) {
-        let path = self.site.path(node, SETTINGS_FILE);
-        let (old, mut text) = (fs::read_to_string(&path).unwrap(), String::new());
-        for line in old.lines() {
-            if line.split('=').next() != Some(variable) {
-                text += &format!("{line}\n");
-            }
-        }
-        if !value.is_empty() {
-            text += &format!("{variable}={value}\n");
-        }
-        fs::write(path, text).unwrap();
-        self.site.sync_files();
     }
 }

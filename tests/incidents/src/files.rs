@@ -11,10 +11,8 @@ use std::process::Command;
 use crate::ledger::VALUE_PATTERN;
 use crate::play::{Fault, Incident};
 use crate::script::{Damage, Files, Node};
-use crate::site::{DATA_DIR, Server, Site};
+use crate::site::{Server, Site};
 
-/// Where `backup` copies a member's directory. The plugins do not look there.
-const COPY_DIR: &str = "/var/tmp/old";
 pub(crate) const FIRST_SEGMENT: &str = "member/wal/0000000000000000-0000000000000000.wal";
 pub(crate) const META_PAGES_BYTES: usize = 8192;
 /// How a value begins once `alter-value` or `damage-log` has changed it.
@@ -26,8 +24,8 @@ impl<S: Site> Incident<S> {
     fn shell(&mut self, node: Node, script: &str) -> Result<(), Fault> {
         let output = Command::new("sh")
             .args(["-ec", script])
-            .env("OLD", self.site.path(node, COPY_DIR))
-            .current_dir(self.site.path(node, DATA_DIR))
+            .env("OLD", self.site.copy_dir(node))
+            .current_dir(self.site.data_dir(node))
             .output()
             .unwrap();
         match output.status.success() {
@@ -54,7 +52,7 @@ impl<S: Site> Incident<S> {
             return Err(Fault::Impossible(format!("{node} is running")));
         }
         self.begin_damage();
-        let data_dir = self.site.path(node, DATA_DIR);
+        let data_dir = self.site.data_dir(node);
         let database = data_dir.join(Files::Database.path());
         match damage {
             Damage::Corrupt => open(&database)?
@@ -80,7 +78,7 @@ impl<S: Site> Incident<S> {
                 self.shell(node, &format!("cp -aT {0} {0}-copy", files.path()))?;
             }
             Damage::CopyFrom(from, files) => {
-                let from = self.site.path(*from, DATA_DIR).join(files.path());
+                let from = self.site.data_dir(*from).join(files.path());
                 let from = shlex::try_quote(from.to_str().unwrap()).unwrap();
                 self.shell(node, &format!("rm -rf {0}; cp -a {from} {0}", files.path()))?;
             }
@@ -101,8 +99,7 @@ impl<S: Site> Incident<S> {
     fn restore(&mut self, node: Node, nodes: &[Node]) -> Result<(), Fault> {
         let snapshot = self.site.home().join("backup.db");
         open(&snapshot)?;
-        let directory = format!("{DATA_DIR}/new");
-        self.site.restore(node, nodes, &snapshot, &directory);
+        self.site.restore(node, nodes, &snapshot, "new");
         self.shell(node, "rm -rf member; mv new/member .; rmdir new")
     }
 
@@ -134,7 +131,7 @@ impl<S: Site> Incident<S> {
     pub(crate) fn writes_on_no_disk(&mut self) -> BTreeSet<String> {
         self.site.sync_files();
         let (mut missing, nodes) = (self.ledger.values(), self.nodes());
-        let directories = Vec::from_iter(nodes.iter().map(|it| self.site.path(*it, DATA_DIR)));
+        let directories = Vec::from_iter(nodes.iter().map(|it| self.site.data_dir(*it)));
         let output = Command::new("grep")
             .env("LC_ALL", "C")
             // An earlier repair has set these aside.

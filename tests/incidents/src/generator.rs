@@ -162,6 +162,29 @@ impl Generator {
         ])
     }
 
+    /// A replacement or a restore by hand, which the operator ends early or does without one step.
+    fn manual_procedure(&mut self) {
+        let (node, mut steps) = (self.nodes[0], Vec::new());
+        if self.random.bool() {
+            let add = self.pick(["add-learner", "add-unstarted"]);
+            steps.extend(["stop", "remove", "wipe", add].map(|verb| format!("{verb} {node}")));
+            steps.push(format!("set {node} ETCD_INITIAL_CLUSTER_STATE=existing"));
+            steps.push(format!("start {node}"));
+        } else {
+            steps.push(format!("stop {}", names(&self.nodes)));
+            for verb in ["restore", "start"] {
+                steps.extend(self.nodes.iter().map(|it| format!("{verb} {it}")));
+            }
+        }
+        // Nothing can be done to the files before the stop.
+        let position = self.random.usize(1..steps.len());
+        match self.random.bool() {
+            true => steps.truncate(position),
+            false => drop(steps.remove(position)),
+        }
+        self.lines.extend(steps);
+    }
+
     fn failure(&mut self) {
         let (a, b, last) = (
             self.nodes[0],
@@ -170,7 +193,7 @@ impl Generator {
         );
         let (majority, all) = (self.majority().to_vec(), names(&self.nodes));
         let (files, halt) = (self.files(), self.pick(["kill", "stop"]));
-        match self.random.u8(..25) {
+        match self.random.u8(..31) {
             // One member fails, and the others go on.
             0..4 => {
                 self.add(format!("{halt} {a}"));
@@ -268,6 +291,20 @@ impl Generator {
                 ));
                 let next = self.pick(["", "\nput 1", "\nput 1\ncrash"]);
                 self.add(format!("start {followers}{next}"));
+            }
+            22..25 => self.manual_procedure(),
+            // Two members have a fault each, perhaps during an alarm.
+            25..28 => {
+                self.sometimes(3, "fill");
+                for node in [a, b] {
+                    let mistake = self.mistake(node, last);
+                    let fault = self.pick([
+                        format!("stop {node}"),
+                        format!("freeze {node}"),
+                        format!("{halt} {node}\n{mistake}"),
+                    ]);
+                    self.add(fault);
+                }
             }
             _ => {
                 let step = self.pick(REPLACEMENT_STEPS);

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use crate::pause::{Pause, Progress};
 use crate::play::{Fault, Incident, SETTLE_TIME, ensure};
 use crate::screen;
 use crate::script::Step;
@@ -10,6 +11,7 @@ use crate::site::{Output, Site, runs};
 
 /// `--wait` shortens the time for which a real run waits for a member that cannot start.
 pub(crate) const REPAIR: &str = "kubectl etcd-replace repair --yes --wait 40s";
+const INTERRUPTED: i32 = 5;
 const MAX_COMMANDS: usize = 10;
 /// The lock of a run whose process has ended expires within this time.
 const LOCK_TIME: Duration = Duration::from_secs(60);
@@ -23,14 +25,35 @@ const CONSENTS: [&str; 4] = [
 impl<S: Site> Incident<S> {
     /// Adds the access flags, which the transcript leaves out.
     pub(crate) fn with_access(&self, line: &str) -> String {
-        match line.starts_with("kubectl ") && !line.contains("--ssh") {
+        let flag = self.access.split(' ').next().unwrap_or_default();
+        let has_access = line.split(' ').any(|it| it == "--ssh" || it == flag);
+        match line.starts_with("kubectl etcd-") && !has_access {
             true => format!("{line} {}", self.access),
             false => line.to_owned(),
         }
     }
 
-    pub(crate) fn command(&mut self, line: &str, pause_at: Option<&str>) -> Result<(), Fault> {
-        if self.is_paused {
+    /// Replaces the script's names of members with those of the site, and `RUN` with the id of the newest run.
+    pub(crate) fn with_names(&self, line: &str) -> String {
+        let mut words: Vec<String> = Vec::new();
+        for word in line.split(' ') {
+            let is_host = words.last().is_some_and(|it| it == "--ssh");
+            words.push(
+                match self.cluster.nodes().find(|it| it.to_string() == word) {
+                    Some(node) if !is_host => self.site.member_name(node),
+                    _ if word == "RUN" => {
+                        let newest = runs(&self.site.home()).pop().unwrap();
+                        newest.file_name().unwrap().display().to_string()
+                    }
+                    _ => word.to_owned(),
+                },
+            );
+        }
+        words.join(" ")
+    }
+
+    pub(crate) fn command(&mut self, line: &str, pause: &Pause) -> Result<(), Fault> {
+        if self.paused_at.is_some() {
             return Err(Fault::Impossible("a command is paused".to_owned()));
         }
         self.forget_destroyed_writes();
@@ -42,19 +65,28 @@ impl<S: Site> Incident<S> {
         let has_consent = CONSENTS.iter().any(|flag| line.contains(flag));
         self.has_consent |= has_consent;
         let (earlier_runs, listed) = (runs(&home).len(), self.listed_keys());
-        let conditions = self.conditions();
+        let (conditions, directories) = (self.conditions(), self.member_directories());
         if self.has_writer {
             self.site.start_writer(&self.ledger);
         }
-        let output = self.site.run(&line, pause_at);
+        let progress = self.site.run(&line, pause);
         self.site.stop_writer();
-        let Some(output) = output else {
-            self.is_paused = true;
+        match progress {
+            Progress::Ended(output) => self.show_output(output),
+            Progress::PausedAt(point) => self.paused_at = Some(point),
+        }
+        // A rollback deletes what its own run has restored.
+        let may_delete = line.contains(" --confirm ") || line.contains(" rollback");
+        ensure(
+            may_delete || directories.is_subset(&self.member_directories()),
+            "a member's files were deleted",
+        )?;
+        if self.paused_at.is_some() {
             return Ok(());
-        };
-        self.show_output(output);
-        if pause_at.is_some() {
-            return Err(Fault::Impossible("the command has no such step".to_owned()));
+        } else if let Pause::At(point) = pause {
+            return Err(Fault::Impossible(format!(
+                "the command lacks the point {point}"
+            )));
         }
         let given_up = &self.listed_keys() - &listed;
         ensure(
@@ -74,24 +106,36 @@ impl<S: Site> Incident<S> {
     }
 
     fn show_output(&mut self, output: Output) {
-        self.show(&output.text);
+        let shape = screen::json_shape(&output.text);
+        self.show(shape.as_ref().unwrap_or(&output.text));
         self.show(&format!("> exit {}\n\n", output.code));
         self.last_output = output;
     }
 
     pub(crate) fn end_pause(&mut self, step: &Step) -> Result<(), Fault> {
-        if !std::mem::take(&mut self.is_paused) {
+        if self.paused_at.take().is_none() {
             return Err(Fault::Impossible("no command is paused".to_owned()));
         }
         self.forget_destroyed_writes();
-        if *step == Step::Continue {
-            let output = self.site.continue_paused();
-            self.show_output(output);
-        } else {
+        if *step == Step::Interrupt {
             self.site.kill_paused();
-            self.site.sleep(SETTLE_TIME);
+            // A chain has too many points to wait at each.
+            if self.line_prefix.is_empty() {
+                self.site.sleep(SETTLE_TIME);
+            }
+            return Ok(());
         }
-        Ok(())
+        if *step == Step::CtrlC {
+            self.site.press_ctrl_c();
+        }
+        let output = self.site.continue_paused();
+        self.show_output(output);
+        // The last step ends in spite of the signal.
+        let has_stopped = matches!(self.last_output.code, 0 | INTERRUPTED);
+        ensure(
+            *step != Step::CtrlC || has_stopped,
+            "Ctrl-C makes a command fail",
+        )
     }
 
     /// The commands of each choice in the last output. An operator does not call a machine destroyed that is not.
@@ -100,10 +144,9 @@ impl<S: Site> Incident<S> {
             let words = Vec::from_iter(command.split(' '));
             words.windows(2).all(|pair| {
                 !["--destroyed", "remove"].contains(&pair[0])
-                    || self
-                        .destroyed
-                        .iter()
-                        .any(|it| it.to_string() == pair[1] || self.site.peer_url(*it) == pair[1])
+                    || self.destroyed.iter().any(|it| {
+                        self.site.member_name(*it) == pair[1] || self.site.peer_url(*it) == pair[1]
+                    })
             })
         };
         let text = &self.last_output.text;
@@ -174,7 +217,7 @@ impl<S: Site> Incident<S> {
             if line.contains("etcd-replace ") && !asks_nothing {
                 line += " --yes";
             }
-            self.command(&line, None)?;
+            self.command(&line, &Pause::Never)?;
             if self.last_output.code != 0 {
                 break;
             }
@@ -204,7 +247,7 @@ impl<S: Site> Incident<S> {
                 self.play(&format!("reconnect {node}"))?;
                 self.last_output = Output::default();
             } else {
-                self.command(REPAIR, None)?;
+                self.command(REPAIR, &Pause::Never)?;
             }
             if self.last_output.code == 0 && self.is_whole() {
                 return self.check_result();

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crate::ledger::Ledger;
 use crate::screen;
-use crate::script::{Cluster, Node, Script, Step, parse_lines, significant_lines};
-use crate::site::{Output, Site};
+use crate::script::{Cluster, Line, Node, Script, Step, parse_lines, significant_lines};
+use crate::site::{Member, Output, Site};
 
 /// Long enough for an election, and for a member to fail or to catch up.
 pub(crate) const SETTLE_TIME: Duration = Duration::from_secs(4);
@@ -46,7 +46,11 @@ pub struct Incident<S> {
     pub(crate) ledger: Ledger,
     pub(crate) access: String,
     pub(crate) last_output: Output,
-    pub(crate) is_paused: bool,
+    pub(crate) paused_at: Option<String>,
+    /// Begins each line of the transcript.
+    pub(crate) line_prefix: &'static str,
+    /// The member lists to which a rollback must return.
+    pub(crate) members_before: Vec<Vec<Member>>,
     pub(crate) has_writer: bool,
     /// Whether a command has accepted a loss.
     pub(crate) has_consent: bool,
@@ -63,16 +67,17 @@ pub struct Incident<S> {
 impl<S: Site> Incident<S> {
     /// `site` has a healthy cluster.
     pub fn new(site: S, cluster: Cluster) -> Self {
-        let access = Vec::from_iter(cluster.nodes().map(|node| format!("--ssh {node}")));
         Self {
+            access: site.access(),
             site,
             transcript: String::new(),
             on_line: |_| (),
             cluster,
             ledger: Ledger::default(),
-            access: access.join(" "),
             last_output: Output::default(),
-            is_paused: false,
+            paused_at: None,
+            line_prefix: "",
+            members_before: Vec::new(),
             has_writer: false,
             has_consent: false,
             listed_earlier: BTreeSet::new(),
@@ -99,7 +104,7 @@ impl<S: Site> Incident<S> {
         self.play_lines(&lines.map_err(Fault::Impossible)?)
     }
 
-    fn play_lines(&mut self, lines: &[(String, Vec<Step>)]) -> Result<(), Fault> {
+    pub(crate) fn play_lines(&mut self, lines: &[Line]) -> Result<(), Fault> {
         for (text, steps) in lines {
             if !matches!(steps[..], [Step::Command(_)]) {
                 self.show(&format!("> {text}"));
@@ -107,8 +112,14 @@ impl<S: Site> Incident<S> {
             for step in steps {
                 self.apply(step)?;
             }
-            if matches!(steps[..], [Step::Control(..) | Step::Reconnect(_), ..]) && !self.is_paused
-            {
+            let is_disruptive = matches!(
+                steps[..],
+                [
+                    Step::Control(..) | Step::Reconnect(_) | Step::PowerCut(_),
+                    ..
+                ]
+            );
+            if is_disruptive && self.paused_at.is_none() {
                 self.site.sleep(SETTLE_TIME);
             }
         }
@@ -117,6 +128,7 @@ impl<S: Site> Incident<S> {
 
     pub(crate) fn show(&mut self, text: &str) {
         for line in text.lines() {
+            let line = format!("{}{line}", self.line_prefix);
             (self.on_line)(line.trim_end());
             self.transcript += line.trim_end();
             self.transcript.push('\n');
@@ -135,15 +147,15 @@ impl<S: Site> Incident<S> {
 pub fn outline(transcript: &str) -> Vec<String> {
     let (mut outline, mut output) = (Vec::new(), String::new());
     let mut command = "";
-    for line in transcript.lines() {
+    for line in transcript.lines().filter(|it| !it.starts_with('|')) {
         if let Some(begun) = line.strip_prefix("> $ ") {
             (command, output) = (begun, String::new());
         } else if let Some(code) = line.strip_prefix("> exit ") {
             let verdict = screen::last_verdict(&output).unwrap_or("no verdict");
             let is_warning = verdict == "HEALTHY" && command.contains("etcd-health") && code == "3";
-            // The id of a run begins with its time.
+            // The names of members and runs differ between the sites.
             let is_name = |word: &&str| word.starts_with(char::is_alphabetic);
-            let name = Vec::from_iter(command.split(' ').take_while(is_name));
+            let name = Vec::from_iter(command.split(' ').take(3).take_while(is_name));
             let code = if is_warning { "0" } else { code };
             outline.push(format!("{}: {verdict}, exit {code}", name.join(" ")));
         } else if line.starts_with("> result") {

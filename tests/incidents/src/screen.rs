@@ -18,6 +18,16 @@ pub(crate) fn last_verdict(text: &str) -> Option<&'static str> {
     }
 }
 
+/// The path and type of each field, if the two streams in `text` have a JSON document.
+pub(crate) fn json_shape(text: &str) -> Option<String> {
+    let document = &text[text.find("{\n")?..];
+    let mut values = serde_json::Deserializer::from_str(document).into_iter();
+    Some(diagnosis::testing::recorded::json_shape(
+        &[values.next()?.ok()?],
+        &[],
+    ))
+}
+
 /// The printed commands of each choice. Without choices, all commands are one.
 pub(crate) fn choices(text: &str) -> Vec<Vec<String>> {
     let mut choices = vec![Vec::new()];

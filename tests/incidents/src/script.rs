@@ -4,6 +4,8 @@
 use std::fmt;
 use std::str::FromStr;
 
+use crate::pause::Points;
+
 /// A machine, by its position. Scripts call the first one `n1`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Node(pub usize);
@@ -51,6 +53,30 @@ pub enum Origin {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Platform {
+    Simulated,
+    Systemd,
+    Docker,
+    Kubeadm,
+    StatefulSet,
+}
+
+impl FromStr for Platform {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        Ok(match text {
+            "simulated" => Self::Simulated,
+            "systemd" => Self::Systemd,
+            "docker" => Self::Docker,
+            "kubeadm" => Self::Kubeadm,
+            "statefulset" => Self::StatefulSet,
+            _ => return Err(format!("{text:?} is not a platform")),
+        })
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cluster {
     pub size: usize,
     pub release: Release,
@@ -90,6 +116,12 @@ pub enum Control {
     Freeze,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Disk {
+    Full,
+    Free,
+}
+
 /// What happens to the files of a member that does not run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Damage {
@@ -112,6 +144,7 @@ pub enum Damage {
 pub enum Step {
     Put(usize),
     Writer,
+    Wait(u64),
     Compact,
     ListAlarms,
     RevokeLease,
@@ -122,6 +155,11 @@ pub enum Step {
     Disconnect(Node),
     Reconnect(Node),
     Destroy(Node),
+    /// Ends every process of the node, which then boots.
+    PowerCut(Node),
+    /// A fault of the lab, by its name.
+    Inject(Node, String),
+    SetDisk(Node, Disk),
     Remove(Node),
     Rejoin(Node),
     AddLearner(Node),
@@ -136,26 +174,40 @@ pub enum Step {
     Access(String),
     OtherOperator,
     Command(String),
-    /// Runs a command until it begins a step of its journal.
+    /// Runs a command up to a point.
     Pause {
-        step: String,
+        point: String,
+        command: String,
+    },
+    /// Plays these lines at each point of a command.
+    Everywhere {
+        points: Points,
+        events: Vec<Line>,
         command: String,
     },
     Continue,
     Interrupt,
+    CtrlC,
+    DropSsh,
+    RollBack,
     /// Runs the commands that the last command printed for this choice.
     Choose(usize),
     /// Whether the last command must have printed this text, or must not.
     Expect(bool, String),
+    /// The exit code that the last command must have had.
+    Exits(i32),
     /// Repairs the cluster, and takes this choice at each question.
     Follow(usize),
 }
 
+/// A line's text and its steps. A line that names several nodes has a step for each.
+pub type Line = (String, Vec<Step>);
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Script {
     pub cluster: Cluster,
-    /// Each line's text and its steps. A line that names several nodes has a step for each.
-    pub lines: Vec<(String, Vec<Step>)>,
+    pub platforms: Vec<Platform>,
+    pub lines: Vec<Line>,
 }
 
 impl FromStr for Script {
@@ -164,9 +216,9 @@ impl FromStr for Script {
     fn from_str(text: &str) -> Result<Self, String> {
         let mut lines = significant_lines(text);
         let first = lines.next().unwrap_or_default();
-        let cluster = parse_cluster(first).map_err(|why| format!("{first:?}: {why}"))?;
-        let lines = parse_lines(lines, cluster.size)?;
-        Ok(Self { cluster, lines })
+        let mut script = parse_first_line(first).map_err(|why| format!("{first:?}: {why}"))?;
+        script.lines = parse_lines(lines, script.cluster.size)?;
+        Ok(script)
     }
 }
 
@@ -201,7 +253,7 @@ pub(crate) fn significant_lines(text: &str) -> impl Iterator<Item = &str> {
 pub(crate) fn parse_lines<'a>(
     lines: impl Iterator<Item = &'a str>,
     size: usize,
-) -> Result<Vec<(String, Vec<Step>)>, String> {
+) -> Result<Vec<Line>, String> {
     let mut parsed = Vec::new();
     for line in lines {
         let steps = parse_line(line, size).map_err(|why| format!("{line:?}: {why}"))?;
@@ -210,7 +262,7 @@ pub(crate) fn parse_lines<'a>(
     Ok(parsed)
 }
 
-fn parse_cluster(line: &str) -> Result<Cluster, String> {
+fn parse_first_line(line: &str) -> Result<Script, String> {
     let words = Vec::from_iter(line.split_whitespace());
     let ["cluster", size, options @ ..] = &words[..] else {
         return Err("a script begins with `cluster SIZE`".to_owned());
@@ -224,15 +276,23 @@ fn parse_cluster(line: &str) -> Result<Cluster, String> {
     if !(1..=7).contains(&cluster.size) {
         return Err("a cluster has one to seven members".to_owned());
     }
+    let mut platforms = vec![Platform::Simulated, Platform::Systemd];
     for option in options {
         match option.split_once('=') {
             Some(("etcd", version)) => cluster.release = version.parse()?,
             Some(("snapshot-count", count)) => cluster.snapshot_count = Some(number(count)?),
+            Some(("platform", list)) => {
+                platforms = list.split(',').map(str::parse).collect::<Result<_, _>>()?;
+            }
             None if *option == "grown" => cluster.origin = Origin::Grown,
             _ => return Err(format!("{option:?} is not an option")),
         }
     }
-    Ok(cluster)
+    Ok(Script {
+        cluster,
+        platforms,
+        lines: Vec::new(),
+    })
 }
 
 fn number<T: FromStr>(word: &str) -> Result<T, String> {
@@ -256,20 +316,39 @@ fn parse_line(line: &str, size: usize) -> Result<Vec<Step>, String> {
     let rest = |skipped: usize| words[skipped..].join(" ");
     let step = match words[..] {
         ["$", _, ..] => Step::Command(rest(1)),
-        ["until", step, "$", _, ..] => Step::Pause {
-            step: step.to_owned(),
+        ["until", point, "$", _, ..] => Step::Pause {
+            point: point.to_owned(),
             command: rest(3),
         },
+        [verb @ ("everywhere" | "each-step"), ..] => {
+            let text = rest(1);
+            let (events, command) = text.split_once(" $ ").ok_or("` $ ` is missing")?;
+            Step::Everywhere {
+                points: if verb == "everywhere" {
+                    Points::All
+                } else {
+                    Points::AroundSteps
+                },
+                events: parse_lines(events.split(", "), size)?,
+                command: command.to_owned(),
+            }
+        }
         ["continue"] => Step::Continue,
         ["interrupt"] => Step::Interrupt,
+        ["ctrl-c"] => Step::CtrlC,
+        ["drop-ssh"] => Step::DropSsh,
+        ["roll-back"] => Step::RollBack,
+        ["inject", fault, name] => Step::Inject(node(name)?, fault.to_owned()),
         ["choose", letter] => Step::Choose(choice(letter)?),
         ["shows", _, ..] => Step::Expect(true, rest(1)),
         ["lacks", _, ..] => Step::Expect(false, rest(1)),
+        ["exits", code] => Step::Exits(number(code)?),
         ["follow"] => Step::Follow(0),
         ["follow", letter] => Step::Follow(choice(letter)?),
         ["access", ..] => Step::Access(rest(1)),
         ["other-operator"] => Step::OtherOperator,
         ["put", count] => Step::Put(number(count)?),
+        ["wait", seconds] => Step::Wait(number(seconds)?),
         ["writer"] => Step::Writer,
         ["compact"] => Step::Compact,
         ["list-alarms"] => Step::ListAlarms,
@@ -319,6 +398,9 @@ fn steps_on_nodes(verb: &str, nodes: &[Node], files: Files) -> Result<Vec<Step>,
             ("disconnect", _) => Step::Disconnect(node),
             ("reconnect", _) => Step::Reconnect(node),
             ("destroy", _) => Step::Destroy(node),
+            ("power-cut", _) => Step::PowerCut(node),
+            ("fill-disk", _) => Step::SetDisk(node, Disk::Full),
+            ("free-disk", _) => Step::SetDisk(node, Disk::Free),
             ("remove", _) => Step::Remove(node),
             ("rejoin", _) => Step::Rejoin(node),
             ("add-learner", _) => Step::AddLearner(node),

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Plays scripts on the simulated site. Each gets a process, because the plugins use its streams, clock and variables.
 
-use std::io::Write as _;
+use std::cell::RefCell;
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 use std::thread;
 
@@ -21,19 +22,24 @@ pub struct Played {
 
 /// `program` is the binary of this package.
 pub fn play(program: &Path, script: &Script) -> Played {
-    let mut child = Command::new(program)
-        .args(["play", "/dev/stdin"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    write!(child.stdin.take().unwrap(), "{script}").unwrap();
-    let output = child.wait_with_output().unwrap();
-    let cause = String::from_utf8_lossy(&output.stderr).into_owned();
+    thread_local!(static SERVER: RefCell<Option<Child>> = const { RefCell::new(None) });
+    let start = || {
+        let mut command = Command::new(program);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped());
+        command.arg("serve").spawn().unwrap()
+    };
+    let mut answer = String::new();
+    SERVER.with_borrow_mut(|server| {
+        let server = server.get_or_insert_with(start);
+        let request = serde_json::to_string(&script.to_string()).unwrap();
+        writeln!(server.stdin.as_mut().unwrap(), "{request}").unwrap();
+        let mut output = BufReader::new(server.stdout.as_mut().unwrap());
+        output.read_line(&mut answer).unwrap();
+    });
+    let (code, transcript, cause): (Option<i32>, _, _) = serde_json::from_str(&answer).unwrap();
     Played {
-        transcript: String::from_utf8_lossy(&output.stdout).into_owned(),
-        result: match output.status.code() {
+        transcript,
+        result: match code {
             Some(0) => Ok(()),
             Some(code) if code == i32::from(IMPOSSIBLE) => Err(Fault::Impossible(cause)),
             Some(_) => Err(Fault::Violation(cause)),

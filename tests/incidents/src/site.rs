@@ -1,15 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
-//! What a runner provides: nodes with etcd as a systemd service, and a workstation with the plugins.
+//! What a runner provides: nodes with etcd, and a workstation with the plugins.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::ledger::Ledger;
-use crate::script::{Control, Node};
-
-pub const DATA_DIR: &str = "/var/lib/etcd";
-pub const SETTINGS_FILE: &str = "/etc/etcd/etcd.env";
+use crate::pause::{Pause, Progress};
+use crate::script::{Control, Disk, Node};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Server {
@@ -67,22 +65,38 @@ pub struct Output {
 }
 
 pub trait Site {
-    /// Where this process finds a file of a node.
-    fn path(&self, node: Node, path: &str) -> PathBuf;
+    /// Where this process finds the member's data directory.
+    fn data_dir(&self, node: Node) -> PathBuf;
+    /// A directory for copies of the member's files, in which the plugins do not look.
+    fn copy_dir(&self, node: Node) -> PathBuf;
     /// The operator's home directory, in which commands run.
     fn home(&self) -> PathBuf;
+    /// The flags with which the plugins reach every node.
+    fn access(&self) -> String;
+    fn member_name(&self, node: Node) -> String;
     fn peer_url(&self, node: Node) -> String;
 
     fn sleep(&mut self, time: Duration);
     /// Does not wait until a member that it starts is ready.
     fn control(&mut self, node: Node, control: Control);
     fn set_link(&mut self, node: Node, link: Link);
+    /// Sets a variable such as `ETCD_NAME` for the member's next start, or removes it if the value is empty.
+    fn set(&mut self, node: Node, variable: &str, value: &str);
+    fn cut_power(&mut self, node: Node);
+    fn inject(&mut self, _: Node, fault: &str) -> Result<(), String> {
+        Err(format!("this site lacks the fault {fault}"))
+    }
+    fn set_disk(&mut self, _: Node, _: Disk) -> Result<(), String> {
+        Err("this site cannot fill a disk".to_owned())
+    }
+    /// What a run has added or disabled outside the data directory, and has to undo before it ends.
+    fn leftovers(&mut self, node: Node) -> Vec<String>;
     /// Whether an etcd has the node's files open.
     fn is_running(&mut self, node: Node) -> bool;
     /// Called before and after the script reads or changes the files of nodes.
     fn sync_files(&mut self) {}
 
-    /// Runs `snapshot restore` for a cluster of these nodes. `directory` does not exist.
+    /// Runs `snapshot restore` for a cluster of these nodes. `directory` is a new one in the data directory.
     fn restore(&mut self, node: Node, nodes: &[Node], snapshot: &Path, directory: &str);
     /// Runs etcd on the node's files with `--force-new-cluster`, where no peer reaches it.
     fn start_alone(&mut self, node: Node);
@@ -99,17 +113,23 @@ pub trait Site {
     fn start_writer(&mut self, ledger: &Ledger);
     fn stop_writer(&mut self);
 
-    /// Runs a command. Returns `None` if it has written `pause_at` to a journal, and is paused.
-    fn run(&mut self, command: &str, pause_at: Option<&str>) -> Option<Output>;
+    /// A command pauses at most once.
+    fn run(&mut self, command: &str, pause: &Pause) -> Progress;
     fn continue_paused(&mut self) -> Output;
     fn kill_paused(&mut self);
+    /// The paused command gets this signal when it continues.
+    fn press_ctrl_c(&mut self);
+    /// Ends the ssh connections of the paused command.
+    fn drop_ssh(&mut self);
 }
 
-/// The directories of the runs of `kubectl etcd-replace`.
+/// The directories of the runs of `kubectl etcd-replace`, oldest first.
 pub fn runs(home: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(home.join(".local/state/kubectl-etcd/replace"));
     let entries = entries.into_iter().flatten().flatten();
-    entries.map(|entry| entry.path()).collect()
+    let mut paths = Vec::from_iter(entries.map(|entry| entry.path()));
+    paths.sort();
+    paths
 }
 
 /// The files below a path. Links are not followed.
@@ -119,14 +139,16 @@ pub fn files_below(path: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     files.map(walkdir::DirEntry::into_path)
 }
 
-/// How often the journals have this text.
-pub fn count_in_journals(home: &Path, mark: &str) -> usize {
-    let mut count = 0;
-    for path in files_below(&home.join(".local/state/kubectl-etcd/replace")) {
-        if path.ends_with("journal.jsonl") {
-            let text = std::fs::read_to_string(path).unwrap_or_default();
-            count += text.matches(mark).count();
+/// Sets a variable in an environment file, or removes it if the value is empty.
+pub fn set_in_file(path: &Path, variable: &str, value: &str) {
+    let mut text = String::new();
+    for line in std::fs::read_to_string(path).unwrap().lines() {
+        if line.split('=').next() != Some(variable) {
+            text += &format!("{line}\n");
         }
     }
-    count
+    if !value.is_empty() {
+        text += &format!("{variable}={value}\n");
+    }
+    std::fs::write(path, text).unwrap();
 }

@@ -16,7 +16,6 @@
 mod alarm;
 mod api;
 pub mod arm64;
-mod built;
 mod cluster;
 mod driver;
 mod error;
@@ -37,7 +36,9 @@ pub mod loopback;
 mod node;
 mod of_the_machine;
 mod process;
+mod programs;
 mod run;
+mod sample;
 mod scenarios;
 pub mod setup;
 mod shared_lab;
@@ -51,7 +52,6 @@ mod up;
 mod wait;
 mod writers;
 
-pub use built::built;
 pub use driver::*;
 pub use error::{LabError, Result};
 pub use etcd::{
@@ -64,8 +64,10 @@ pub use leash::Leash;
 pub use node::{Engine, Kind, Network, Node, SshAccess, write_runc};
 pub use node_helper::HelperSource;
 pub use of_the_machine::OF_THE_MACHINE;
-pub use run::{Done, Run};
-pub use scenarios::{STEPS, Scenarios};
+pub use programs::health_binary;
+pub use run::{Done, Run, search_path};
+pub use sample::{SHARE_VARIABLE, SHARES, is_exhaustive, named, sample, share};
+pub use scenarios::{STEPS, Scenarios, run_sample};
 pub use shared_lab::SharedLab;
 pub use slow_link::{LinkSpeed, SlowLink, Traffic};
 pub use spec::LabSpec;

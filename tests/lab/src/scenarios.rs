@@ -63,8 +63,7 @@ impl Scenarios {
     /// With the names of those that failed.
     pub fn end(self) {
         println!("{}", self.summary());
-        let is_good = self.passed > 0 && self.failed.is_empty();
-        assert!(is_good, "{}", self.summary());
+        assert!(self.failed.is_empty(), "{}", self.summary());
     }
 
     fn summary(&self) -> String {
@@ -75,6 +74,15 @@ impl Scenarios {
             self.failed.join("; ")
         )
     }
+}
+
+/// Runs this run's [share](crate::sample) of independent scenarios.
+pub fn run_sample(all: &[(&str, fn())]) {
+    let mut scenarios = Scenarios::default();
+    for (name, scenario) in crate::sample(all, |it| it.0.to_owned()) {
+        scenarios.run(name, scenario);
+    }
+    scenarios.end();
 }
 
 #[cfg(test)]

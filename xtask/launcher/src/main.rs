@@ -12,7 +12,7 @@ use std::{env, io};
 fn main() -> io::Result<ExitCode> {
     let mut xtask = cargo::cargo();
     let name = env::args_os().nth(1).unwrap_or_default();
-    if matches!(name.to_str(), Some("test" | "soak" | "deny")) {
+    if matches!(name.to_str(), Some("test" | "deny")) {
         xtask.args([
             "build",
             "--profile=test",

@@ -1,15 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //! `status`: shows the unfinished runs on this machine, and the holder of the lock in etcd.
 
-use std::rc::Rc;
-
 use base::error::{Kind, ShownError};
 use clap::Args;
 use cli::output::Printer;
 use cluster::access::{self, args::AccessArgs};
 use engine::interrupt::cancel_on_interrupt;
 use engine::journal::{Run, load_runs, runs_directory};
-use engine::{Cluster, NetworkBackend, Options};
+use engine::{Cluster, Options};
 use member_manager::view::LockHolder;
 use serde::Serialize;
 
@@ -106,7 +104,7 @@ fn print_unfinished(printer: Printer, runs: &[Run]) {
 }
 
 async fn read_lock_holder(args: &StatusArgs) -> Result<Option<LockHolder>, ShownError> {
-    let cluster = Cluster::new(Rc::new(NetworkBackend), access::settings(&args.access)?);
+    let cluster = Cluster::new(access::settings(&args.access)?);
     let holder = cluster.lock_holder(&cluster.observe_fully().await?).await?;
     // The token is left out of the output, because only the locking code uses it.
     Ok(holder.map(|holder| LockHolder {

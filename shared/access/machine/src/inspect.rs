@@ -102,7 +102,11 @@ impl RemoteMachine {
     /// Uploads the inspector once for each connection.
     pub(crate) async fn inspector_path(&self) -> Result<&str, String> {
         let upload = async || {
-            let binary = binary_for(self).await?;
+            // A simulated node has its own copy.
+            let binary = match crate::stand_in::installed() {
+                Some(_) => &[],
+                None => binary_for(self).await?,
+            };
             let length = binary.len().to_string();
             let mut process = self
                 .start(&["buffer", &length, "--", "exec", HELPER_INPUT, "stay"])

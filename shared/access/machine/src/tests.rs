@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Tests that the local and the remote [`Machine`] give the same answers. The agent runs as a child
-//! process here; `tests/etcd_ssh` covers ssh and sudo.
+//! process here; `tests/clusters/ssh` covers ssh and sudo.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};

@@ -3,7 +3,6 @@
 //! Observes a cluster repeatedly, connects to its members and their nodes, and reads the lock in etcd.
 
 use std::cell::RefCell;
-use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -20,7 +19,7 @@ use model::{AccessReport, ClusterId, Observation, ProcessObservation, Via};
 use net::TlsMaterial;
 use tokio::sync::mpsc;
 
-use crate::{Backend, Options, Scope, endpoints, lock};
+use crate::{Options, Scope, endpoints, lock};
 
 /// How long to wait for the discovered cluster to answer again, while only another cluster responds.
 const WRONG_CLUSTER_SECONDS: u32 = 10;
@@ -33,7 +32,6 @@ const JUST_USED: Duration = Duration::from_millis(50);
 /// The cluster that the access flags, such as `--ssh`, select. *Discovery* finds its members and how to reach
 /// them. The result is cached, so that a run can probe the members repeatedly.
 pub struct Cluster {
-    backend: Rc<dyn Backend>,
     settings: Settings,
     discovery: RefCell<Option<Discovery>>,
     avoids_helper_pod: bool,
@@ -64,9 +62,8 @@ struct Discovery {
 }
 
 impl Cluster {
-    pub fn new(backend: Rc<dyn Backend>, settings: Settings) -> Self {
+    pub fn new(settings: Settings) -> Self {
         Self {
-            backend,
             settings: Settings {
                 // Nodes can host several clusters, and the member to repair may be in any of them.
                 include_other_clusters: true,
@@ -93,7 +90,7 @@ impl Cluster {
     }
 
     pub fn clone_without_discovery(&self) -> Self {
-        Self::new(Rc::clone(&self.backend), self.settings.clone())
+        Self::new(self.settings.clone())
     }
 
     pub async fn open_node(
@@ -101,7 +98,7 @@ impl Cluster {
         request: &NodeRequest<'_>,
         options: &Options,
     ) -> Result<OpenOutcome, ShownError> {
-        self.backend.node(request, &options.health_command()).await
+        member_manager::open(request, &options.health_command()).await
     }
 
     /// Reads who holds the etcd key that excludes concurrent operations. Returns `None` if nobody does.
@@ -220,7 +217,7 @@ impl Cluster {
         seeds: Option<Vec<Endpoint>>,
         with_hashes: bool,
     ) -> Result<Observation, ShownError> {
-        let mut access = self.backend.access(self.settings.clone()).await?;
+        let mut access = cluster::access::open(self.settings.clone()).await?;
         let user_chose_method = self.settings.via.is_some();
         if access.etcdctl.is_some() && !user_chose_method && !self.avoids_helper_pod {
             if self.settings.kube.selection().is_hosted() {
@@ -233,7 +230,7 @@ impl Cluster {
                 via: Some(Via::ApiHelper),
                 ..self.settings.clone()
             };
-            access = self.backend.access(settings).await?;
+            access = cluster::access::open(settings).await?;
         }
         let options = ObserveOptions {
             only_known: seeds.is_some(),

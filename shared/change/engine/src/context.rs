@@ -31,22 +31,21 @@ use self::lease::Lease;
 use self::peers::Peers;
 use crate::journal::{Event, Journal, Run, load_runs};
 use crate::progress::{Detail, Progress, Remark};
-use crate::{Backend, Cluster, Failure, Kind, Options, stamp};
+use crate::{Cluster, Failure, Kind, Options, stamp};
 
-/// The flags, printer and backend with which a command opens an operation.
+/// The flags and the printer with which a command opens an operation.
 #[derive(Clone)]
 pub struct Environment {
     pub options: Options,
     pub settings: Settings,
     pub printer: Printer,
-    pub backend: Rc<dyn Backend>,
 }
 
 impl Environment {
     pub fn cluster(&self) -> Cluster {
         let mut settings = self.settings.clone();
         settings.helper.file = self.options.choices.helper_binary.clone();
-        Cluster::new(Rc::clone(&self.backend), settings)
+        Cluster::new(settings)
     }
 
     pub fn context(&self, cluster: Cluster, run: Run) -> Context {

@@ -6,7 +6,6 @@
 //! rest: it shows the plan, asks for confirmation, writes the journal, keeps the locks alive, handles
 //! Ctrl-C, shows progress and prints the report. [`command`] has the entry points.
 
-mod backend;
 mod changes;
 mod cluster;
 pub mod command;
@@ -31,7 +30,6 @@ mod scope;
 mod step_id;
 pub mod target;
 
-pub use backend::{Backend, NetworkBackend};
 pub use base::stamp::stamp;
 pub use cluster::Cluster;
 pub use context::{Context, Environment};

@@ -20,8 +20,6 @@ pub mod repair;
 pub mod replace;
 pub mod restart;
 mod restart_policy;
-#[cfg(test)]
-mod simulation;
 mod steps;
 pub mod stop;
 pub mod undelete;

@@ -41,7 +41,7 @@ pub struct Decisions<'a> {
     pub etcd_binary: Option<&'a Path>,
 }
 
-/// Opens and runs an operation of any type. The commands and the simulation each implement this.
+/// Opens and runs an operation of any type.
 pub(crate) trait Driver {
     type Output;
 

@@ -121,7 +121,7 @@ pub async fn wait_healthy(
 ) -> Result<(), RehearsalError> {
     let started = Instant::now();
     loop {
-        let cluster = Cluster::new(std::rc::Rc::new(engine::NetworkBackend), settings.clone());
+        let cluster = Cluster::new(settings.clone());
         let healthy = match cluster.observe_fully().await {
             Ok(observation) => observation
                 .members

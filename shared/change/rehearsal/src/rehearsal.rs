@@ -159,7 +159,6 @@ impl Rehearsal {
             options,
             settings: self.settings.clone(),
             printer,
-            backend: std::rc::Rc::new(engine::NetworkBackend),
         }
     }
 
@@ -200,7 +199,7 @@ impl Rehearsal {
 
 /// Returns a client for the first member that has an endpoint.
 async fn client(settings: &Settings) -> Result<etcd_api::EtcdClient, ShownError> {
-    let cluster = Cluster::new(std::rc::Rc::new(engine::NetworkBackend), settings.clone());
+    let cluster = Cluster::new(settings.clone());
     let members = cluster.observe_fully().await?.members;
     let endpoint = members.into_iter().find_map(|member| member.endpoint);
     let endpoint =

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Damage to single pages of small databases. `tests/etcd_salvage` covers the files of real etcd.
+//! Damage to single pages of small databases. `tests/programs/salvage` covers the files of real etcd.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -16,7 +16,6 @@ use super::server::{Exit, Follower, Network, Pid, Role, Server};
 use super::wal::{Entry, HardState};
 use crate::simulation::clock;
 
-const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(7);
 
 impl Network {
@@ -34,7 +33,9 @@ impl Network {
             if server.is_leader() {
                 self.replicate(pid);
                 self.lead(pid);
-            } else if silence > ELECTION_TIMEOUT || server.membership.voters() == [server.id()] {
+            } else if silence > server.settings.election_timeout()
+                || server.membership.voters() == [server.id()]
+            {
                 self.campaign(pid);
             }
             self.publish(pid);
@@ -101,7 +102,7 @@ impl Network {
         // A member that hears its leader ignores a candidate.
         asked.retain(|it| {
             let voter = &self.servers[it];
-            voter.leader().is_none() || now - voter.heard_at > ELECTION_TIMEOUT
+            voter.leader().is_none() || now - voter.heard_at > voter.settings.election_timeout()
         });
         let term = asked
             .iter()
@@ -300,7 +301,7 @@ impl Network {
         while self.send_round(&mut leader) {}
         if self.reached_voters(&leader) >= leader.membership.quorum() {
             leader.heard_at = clock::now();
-        } else if clock::now() - leader.heard_at > ELECTION_TIMEOUT {
+        } else if clock::now() - leader.heard_at > leader.settings.election_timeout() {
             let message = format!(
                 "{:x} stepped down to follower since quorum is not active",
                 leader.id()

@@ -41,6 +41,10 @@ impl Settings {
         self.get("listen-peer-urls").starts_with("http")
     }
 
+    pub fn election_timeout(&self) -> Duration {
+        Duration::from_millis(self.get("election-timeout").parse().unwrap_or(1000))
+    }
+
     pub fn quota(&self) -> u64 {
         self.get("quota-backend-bytes").parse().unwrap_or(2 << 30)
     }

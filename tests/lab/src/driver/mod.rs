@@ -16,4 +16,4 @@ pub use report::{
     advised, advised_replacement, is_healthy, is_problem, items, items_if_any, printed_commands,
 };
 pub use running::Running;
-pub use user::{User, health_binary, user_command};
+pub use user::{User, user_command};

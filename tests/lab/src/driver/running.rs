@@ -48,6 +48,12 @@ impl Running {
         Run::new("kill").args(["-s", name, &id]).ok().unwrap();
     }
 
+    /// Whether SIGSTOP has taken effect.
+    pub fn is_suspended(&self) -> bool {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.child.id()));
+        status.is_ok_and(|it| it.contains("State:\tT"))
+    }
+
     /// Sends SIGKILL and waits for the end.
     pub fn kill(mut self) {
         self.child.kill().unwrap();

@@ -7,27 +7,9 @@ use std::ffi::{OsStr, OsString};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::OnceLock;
 
 use crate::loopback::EtcdProcesses;
-use crate::{Output, Running, built, setup};
-
-/// The path of etcd-health, for the tests of other packages.
-pub fn health_binary() -> &'static Path {
-    static PATH: OnceLock<PathBuf> = OnceLock::new();
-    PATH.get_or_init(|| {
-        // cargo names only the binaries of the package under test, but all share a directory.
-        let (_, own) = std::env::vars_os()
-            .find(|(name, _)| name.as_encoded_bytes().starts_with(b"CARGO_BIN_EXE_"))
-            .expect("cargo runs an integration test of a package with a binary");
-        built(
-            Path::new(&own),
-            "kubectl-etcd_health",
-            "kubectl-etcd-health",
-        )
-        .unwrap()
-    })
-}
+use crate::{Output, Running, health_binary, setup};
 
 /// A command with its own home directory, and without the variables that could lead it to the
 /// developer's clusters, engines or settings.

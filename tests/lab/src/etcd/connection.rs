@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 use std::{future, io, thread};
 
-use etcd_client::{AlarmAction, AlarmType, Channel, Client, Error};
+use etcd_client::{Channel, Client, Error};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -45,10 +45,6 @@ impl Connection {
 
     pub fn put(&mut self, key: &str, value: &str) -> Result<(), String> {
         wait(self.0.put(key, value, None))
-    }
-
-    pub fn list_alarms(&mut self) -> Result<(), String> {
-        wait(self.0.alarm(AlarmAction::Get, AlarmType::None, None))
     }
 }
 

@@ -246,7 +246,7 @@ impl Node {
     }
 
     /// Ends etcd at once; it starts again.
-    pub(crate) fn restart_etcd(&self) -> Result<()> {
+    pub fn restart_etcd(&self) -> Result<()> {
         match self.kind {
             Kind::Rke1 => self
                 .docker(["restart", "--time", "0", NAME])
@@ -257,7 +257,7 @@ impl Node {
     }
 
     /// Halts etcd's process without ending it.
-    pub(crate) fn pause_etcd(&self) -> Result<()> {
+    pub fn pause_etcd(&self) -> Result<()> {
         match self.kind {
             Kind::Rke1 => self.docker(["pause", NAME]).ok().map(|_| ()),
             Kind::Kubeadm => StaticPod::of(self, NAME).signal("STOP"),

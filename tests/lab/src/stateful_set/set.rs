@@ -200,27 +200,29 @@ impl<'a> StatefulSet<'a> {
         })
     }
 
+    /// Runs a script on the member's node, with the id of its etcd in `$id`. Fails if it has none.
+    pub fn with_process(&self, member: usize, script: &str) -> Result<String> {
+        let hosts = format!("etcd-{member}.etcd.{}.svc", self.namespace);
+        let script = format!(
+            r#"for id in $(pgrep -x etcd); do grep -qF "$0" /proc/$id/root/etc/hosts && {{ {script}; exit; }}; done; false"#
+        );
+        self.node_of(member)
+            .run(["sh", "-c", &script, &hosts])?
+            .ok()
+    }
+
     /// Suspends the members, changes each data directory, and kills them. No preStop hook runs.
     pub fn crash(&self, members: &[usize], change: impl Fn(&Path) -> Result<()>) -> Result<()> {
-        let mut processes = Vec::new();
         for member in members {
-            let (node, hosts) = (
-                self.node_of(*member),
-                format!("etcd-{member}.etcd.{}.svc", self.namespace),
-            );
-            let script = r#"for id in $(pgrep -x etcd); do grep -qF "$0" /proc/$id/root/etc/hosts && echo $id && exit; done"#;
-            let id = node.run(["sh", "-c", script, &hosts])?.ok()?;
-            processes.push((node, id.trim().to_owned()));
+            self.with_process(*member, "kill -STOP $id")?;
         }
-        let signal = |name| {
-            let mut all = processes.iter();
-            all.try_for_each(|(node, id)| node.run(["kill", name, id])?.ok().map(drop))
-        };
-        signal("-STOP")?;
-        members
-            .iter()
-            .try_for_each(|member| change(&self.data_dir(*member)))?;
-        signal("-KILL")
+        for member in members {
+            change(&self.data_dir(*member))?;
+        }
+        for member in members {
+            self.with_process(*member, "kill -KILL $id")?;
+        }
+        Ok(())
     }
 
     /// Makes the members panic with `freepages` at each start.

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Units are given here as text. `tests/etcd_services` has the same styles under a real systemd.
+//! Units are given here as text. `tests/clusters/services` has the same styles under a real systemd.
 
 use model::{Distribution, ProcessState};
 use tempfile::TempDir;

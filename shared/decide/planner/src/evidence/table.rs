@@ -7,7 +7,7 @@ use Basis::{Source, Test};
 /// How a command that the plugins print was verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Basis {
-    /// The file below `tests/`, and the function in it, that runs the real program.
+    /// The file below `tests/clusters`, and the function in it, that runs the real program.
     Test(&'static str, &'static str),
     /// What the command was checked against, if no lab can run it.
     Source(&'static str),
@@ -18,7 +18,7 @@ pub(super) const NOT_ADVICE: &[&str] = &["k8s remove-node", "kubeadm join"];
 
 pub(super) const TABLE: &[(Basis, &[&str])] = &[
     (
-        Test("etcd_procedures/remedies.rs", "on_a_node"),
+        Test("procedures/remedies.rs", "on_a_node"),
         &[
             "containerd config default",
             "containerd config dump",
@@ -55,7 +55,7 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
     ),
     (
         Test(
-            "etcd_procedures/systemd.rs",
+            "procedures/systemd.rs",
             "one_moved_then_restored_separately",
         ),
         &[
@@ -72,22 +72,22 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
         ],
     ),
     (
-        Test("etcd_procedures/systemd.rs", "expired_then_all_moved"),
+        Test("procedures/systemd.rs", "expired_then_all_moved"),
         &["diff", "systemctl stop"],
     ),
     (
-        Test("etcd_procedures/systemd.rs", "the_only_member_moved"),
+        Test("procedures/systemd.rs", "the_only_member_moved"),
         &["systemctl restart"],
     ),
     (
         Test(
-            "etcd_start/preflight/systemd.rs",
+            "start/preflight/systemd.rs",
             "a_fault_is_predicted_and_no_operation_runs_into_it",
         ),
         &["systemctl enable"],
     ),
     (
-        Test("etcd_procedures/remedies.rs", "on_docker"),
+        Test("procedures/remedies.rs", "on_docker"),
         &[
             "docker cp",
             "docker exec",
@@ -104,17 +104,17 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
     ),
     (
         Test(
-            "etcd_maintenance/setups/containers.rs",
+            "maintenance/setups/containers.rs",
             "a_compose_member_is_replaced",
         ),
         &["docker rm"],
     ),
     (
-        Test("etcd_procedures/kubeadm.rs", "expiring"),
+        Test("procedures/kubeadm.rs", "expiring"),
         &["cat", "curl", "kubeadm certs renew", "pkill", "sleep"],
     ),
     (
-        Test("etcd_procedures/kubeadm.rs", "inspected_then_moved"),
+        Test("procedures/kubeadm.rs", "inspected_then_moved"),
         &[
             "kubectl describe node",
             "kubectl describe pod",
@@ -128,7 +128,7 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
         ],
     ),
     (
-        Test("etcd_maintenance/filling.rs", "fill_until_warned"),
+        Test("maintenance/filling.rs", "fill_until_warned"),
         &[
             "kubectl delete --all",
             "kubectl get -o jsonpath",
@@ -136,7 +136,7 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
         ],
     ),
     (
-        Test("etcd_kubeadm/node_gone.rs", "is_removed_and_rebuilt"),
+        Test("kubeadm/node_gone.rs", "is_removed_and_rebuilt"),
         &[
             "kubeadm init phase upload-certs",
             "kubeadm token create",
@@ -145,14 +145,14 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
     ),
     (
         Test(
-            "etcd_manual/main.rs",
-            "following_the_report_finishes_the_procedure",
+            "procedures/host.rs",
+            "a_wrong_owner_and_a_full_disk_are_cured",
         ),
         &["chmod", "chown", "du", "head", "sort"],
     ),
-    (Test("etcd_start/kubeadm.rs", "three_nodes"), &["mount"]),
+    (Test("start/kubeadm.rs", "three_nodes"), &["mount"]),
     (
-        Test("etcd_statefulsets/scaling.rs", "to_zero_and_back_in_order"),
+        Test("statefulsets/scaling.rs", "to_zero_and_back_in_order"),
         &[
             "kubectl get statefulset",
             "kubectl replace --force",
@@ -160,7 +160,7 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
         ],
     ),
     (
-        Test("etcd_statefulsets/refusals.rs", "patch_as_administrator"),
+        Test("statefulsets/refusals.rs", "patch_as_administrator"),
         &["kubectl patch"],
     ),
     (

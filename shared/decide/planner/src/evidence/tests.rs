@@ -34,7 +34,7 @@ fn the_cited_tests_exist_and_the_reference_has_the_counts() {
             Basis::Test(file, function) => {
                 run += 1;
                 assert!(
-                    read(&format!("tests/{file}")).contains(&format!("fn {function}(")),
+                    read(&format!("tests/clusters/{file}")).contains(&format!("fn {function}(")),
                     "{basis:?}"
                 );
             }

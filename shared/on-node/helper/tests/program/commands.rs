@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The helper's commands on real files. `tests/helper_arm64` runs these on the arm64 build too.
+//! The helper's commands on real files. `tests/programs/helper_arm64.rs` runs these on the arm64 build too.
 
 use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -23,7 +23,7 @@ fn program() -> &'static Path {
     let (_, path) = PROGRAM.get_or_init(|| {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("helper");
-        let bytes = crate::helper();
+        let bytes = super::helper();
         let mut file = fs::OpenOptions::new()
             .create_new(true)
             .write(true)

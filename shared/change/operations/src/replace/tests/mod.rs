@@ -7,6 +7,7 @@ mod advice;
 mod certificates;
 mod fixtures;
 mod hashes;
+mod no_node;
 mod plans;
 mod refusals;
 mod start;

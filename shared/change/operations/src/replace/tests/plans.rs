@@ -1,39 +1,37 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Tests which steps of a replacement remain to be done in each state.
 
-use std::path::Path;
+use std::rc::Rc;
 use std::time::Duration;
 
+use cli::output::Printer;
+use cluster::access::args::AccessArgs;
+use cluster::access::{Environment, Settings};
 use engine::journal::Run;
-use engine::{Context, Kind, Plan, StepId, stamp};
+use engine::{Cluster, Context, Kind, Plan, StepId, stamp};
 use member_manager::MemberDefinition;
 use member_manager::view::{AsideView, DataView, RuntimeState, WalIdentity};
 use model::{Alarm, AlarmKind, Probe, ProbeErrorKind};
 
 use super::fixtures::{CLUSTER, crash_loop_state, dead, healthy, id, options, state};
+use super::no_node::NoNode;
 use crate::member::state::{TargetState, UnfinishedRun};
 use crate::replace::Replacement;
-use crate::simulation::{Simulator, World};
 
 /// The steps between save and verify that are not done.
 fn remaining_steps(state: &TargetState) -> Vec<StepId> {
-    let simulator = Simulator::new(World::new(1), Path::new("unused"));
-    let environment = simulator.environment();
+    let settings = Settings::merge(&AccessArgs::default(), &Environment::default(), None);
+    let printer = Printer::new(/* quiet */ true, /* plain */ false);
     let run = Run {
         stamp: "20261122T101530Z".to_owned(),
         ..Run::new(Kind::Replace, "etcd-n2")
     };
-    let context = Context::new(environment.cluster(), options(), environment.printer, run);
+    let context = Context::new(Cluster::new(settings.unwrap()), options(), printer, run);
     let definition = MemberDefinition {
         restart_policy: "always".to_owned(),
         ..MemberDefinition::default()
     };
-    let replacement = Replacement::new(
-        context,
-        simulator.manager(0).into(),
-        state.clone(),
-        Some(definition),
-    );
+    let replacement = Replacement::new(context, Rc::new(NoNode), state.clone(), Some(definition));
     let steps = Plan::for_operation(&replacement).steps.into_iter();
     let left = steps.filter(|step| !step.is_done).map(|step| step.step);
     left.filter(|id| *id > StepId::Save && *id < StepId::Verify)

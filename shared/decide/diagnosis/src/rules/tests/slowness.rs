@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Tests the slowness rules on the observations that `cargo xtask soak slow-members` recorded from
+//! Tests the slowness rules on the observations that `tests/clusters/slow.rs` recorded from
 //! real members. Causes that the lab cannot produce are edited into those recordings.
 
 use model::{

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Follows the plan on a model of a cluster that knows the true state, for every pair of faults and a sample
-//! of triples. The model is a stand-in: the `repair-pairs` soak entry does the same on real etcd.
+//! of triples. The model is a stand-in: the generated incidents combine faults on whole clusters.
 
 mod next_step;
 mod operator;
