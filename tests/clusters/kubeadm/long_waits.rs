@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-use lab::{Output, Run};
+use lab::{Output, Run, User};
 
 use crate::kubeadm::Scenario;
 use crate::kubeadm::every_step::{From, command, tool};
@@ -81,6 +81,21 @@ fn a_pod_that_stays_is_refused() -> Stand {
     stand
 }
 
+/// The next restart could otherwise take down the last API server that works.
+fn a_restart_ends_at_an_api_server_that_does_not_return() -> Stand {
+    let stand = Stand::new();
+    let user = User::new("--ssh n1".to_owned(), &stand.lab.ssh().wrapper_folder);
+    let run = user.run_until(&user.replace("restart --yes"), "wait");
+    run.signal("STOP");
+    stand.lab.stop_api().unwrap();
+    run.signal("CONT");
+    run.end().expect(1, &["the API server has not come back"]);
+    assert_eq!(user.count(r#""event":"done","step":"restart""#), 1);
+    stand.lab.start_api().unwrap();
+    user.expect_replace("resume", 0, &[]);
+    stand
+}
+
 pub fn all() -> Vec<Scenario> {
     let pull = where_every_node_must_pull_nothing_is_begun;
     let mut all: Vec<Scenario> = vec![("every node must pull".to_owned(), Box::new(pull))];
@@ -98,6 +113,10 @@ pub fn all() -> Vec<Scenario> {
             crate::kubeadm::node_gone::is_removed_and_rebuilt();
             Stand::new()
         }),
+    ));
+    all.push((
+        "the API server stays down".to_owned(),
+        Box::new(a_restart_ends_at_an_api_server_that_does_not_return),
     ));
     for from in [From::Kubeconfig, From::TheNode] {
         // Before its member stops, and before the new one starts.

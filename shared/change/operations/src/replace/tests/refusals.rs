@@ -85,7 +85,9 @@ fn each_state_of_the_node_is_refused_for_its_own_reason() {
         wording.rejoin_advice = "`rke up` for RKE".to_owned();
         change(&mut state);
         let mut refusals = check(&state, &options()).into_iter();
-        refusals.find(|it| it.id == id).expect(id.as_str())
+        refusals
+            .find(|it| it.id == id)
+            .unwrap_or_else(|| panic!("{id}"))
     };
     let obstacle = Obstacle {
         refusal: DataSymlink,
