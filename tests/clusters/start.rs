@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Why etcd does not start, starts without its data, or would not start again. `ETCD_START_CASES=a,b` selects rows by a
-//! part of their names.
+//! Why etcd does not start, starts without its data, or would not start again.
 
 mod docker;
 mod kernel;

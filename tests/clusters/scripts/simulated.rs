@@ -29,7 +29,11 @@ fn chains() {
 #[test]
 fn every_operation_has_a_chain() {
     for kind in Kind::ALL {
-        let wanted = format!("everywhere-{}", serde_json::json!(kind).as_str().unwrap());
+        let stored = serde_json::json!(kind);
+        let wanted = format!(
+            "everywhere-{}",
+            stored.as_str().unwrap().replace("node", "replace")
+        );
         // It talks only to an API server, so `backups::undelete` interrupts it on a real one.
         let has_chain = kind == Kind::Undelete || scripts().iter().any(|it| it.0 == wanted);
         assert!(has_chain, "{wanted}");

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Seeded damage to a recorded history. `ETCD_SALVAGE_CASES` sets the cases for each history.
+//! Seeded damage to a recorded history.
 //!
 //! - Without `--accept-data-loss`, exit code 0 never comes with a missing, outdated or foreign key,
 //!   unless no file shows the damage.

@@ -2,8 +2,7 @@
 
 //! Seeded damage of each kind, compared with the acknowledged writes.
 //!
-//! `ETCD_SALVAGE_SEEDS` sets the runs of each kind. The output is the table in `docs/development/design/salvage.md`.
-//! `ETCD_SALVAGE_ROWS` selects kinds by their names, separated by semicolons.
+//! With `--share all`, the output is the table in `docs/development/design/salvage.md`.
 
 use fastrand::Rng;
 
