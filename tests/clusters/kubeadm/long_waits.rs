@@ -85,13 +85,19 @@ fn a_pod_that_stays_is_refused() -> Stand {
 fn a_restart_ends_at_an_api_server_that_does_not_return() -> Stand {
     let stand = Stand::new();
     let user = User::new("--ssh n1".to_owned(), &stand.lab.ssh().wrapper_folder);
+    let change_firewalls = |action| {
+        for node in stand.lab.nodes() {
+            let iptables = node.in_network(["iptables", "-w", action, "INPUT"]);
+            iptables.call(["-p", "tcp", "--dport", "6443", "-j", "REJECT"]);
+        }
+    };
     let run = user.run_until(&user.replace("restart --yes"), "wait");
     run.signal("STOP");
-    stand.lab.stop_api().unwrap();
+    change_firewalls("-I");
     run.signal("CONT");
     run.end().expect(1, &["the API server has not come back"]);
     assert_eq!(user.count(r#""event":"done","step":"restart""#), 1);
-    stand.lab.start_api().unwrap();
+    change_firewalls("-D");
     user.expect_replace("resume", 0, &[]);
     stand
 }
