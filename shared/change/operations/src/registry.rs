@@ -116,10 +116,26 @@ impl Unfinished<'_> {
         match run.map(|run| (run.operation, run)) {
             None | Some((Kind::Replace, _)) => {
                 // Without the journal, the run's record is on the node of the member that its id names.
-                let subject = base::stamp::split_run(name).filter(|_| run.is_none());
-                let name = subject.map_or(name, |it| it.1);
-                let replacement = Replacement::reopen(environment, name, continuation);
-                driver.drive(replacement).await
+                let Some((_, member)) = base::stamp::split_run(name).filter(|_| run.is_none())
+                else {
+                    return driver
+                        .drive(Replacement::reopen(environment, name, continuation))
+                        .await;
+                };
+                let abandon = environment.options.abandon_command(name);
+                let take_over = async {
+                    match Replacement::reopen(environment, member, continuation).await {
+                        // Other operations keep no record, and a replacement has none before `save`.
+                        Err(error) if error.kind() == base::error::Kind::Usage => {
+                            Err(error.with_hint(format!(
+                                "This machine has no journal of run {name}. Continue it on the machine that \
+                                 started it. Only if it has ended and cannot be continued, abandon it:\n  $ {abandon}"
+                            )))
+                        }
+                        result => result,
+                    }
+                };
+                driver.drive(take_over).await
             }
             Some((Kind::Remove, run)) => {
                 let removal = Removal::reopen(environment, run, destroyed);
