@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use cluster::access::Topology;
-use engine::journal::{Entry, JOURNAL_FILE, Outcome, Run, load_definition, load_runs};
+use engine::journal::{Entry, JOURNAL_FILE, Outcome, Run, load_runs};
 use engine::{Kind, StepId};
 use member_manager::view::{LockHolder, MemberDefinition, RunRecord};
 use model::MetricSample;
@@ -54,7 +54,10 @@ fn an_unfinished_run_matches_its_record_and_lock_on_the_node() {
     let lock: LockHolder = parse_whole(&read(fixture("node-lock.json")));
     assert_eq!((&record.run, record.old_id), (&run.run, run.old_id));
     assert!(run.tokens.contains(&lock.token));
-    assert_eq!(load_definition(&run.folder).unwrap(), Some(record.saved));
+    assert_eq!(
+        engine::definition::load(&run.folder).unwrap(),
+        Some(record.saved)
+    );
 }
 
 #[test]

@@ -8,7 +8,7 @@ const LAYERS: [&str; 7] = [
 
 #[test]
 fn no_crate_depends_on_a_higher_layer() {
-    let output = crate::cargo::cargo()
+    let output = delivery::cargo::cargo()
         .args(["metadata", "--no-deps", "--format-version=1"])
         .output();
     let metadata: serde_json::Value = serde_json::from_slice(&output.unwrap().stdout).unwrap();

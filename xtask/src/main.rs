@@ -3,15 +3,10 @@
 //! What a developer runs: `cargo xtask COMMAND`. One file per command, one line in [`Command`].
 
 mod bench;
-mod cargo;
-mod check_targets;
 mod demo;
 mod deny;
-mod dist;
 mod docs;
 mod fuzz;
-mod helper_targets;
-mod install;
 mod lab;
 #[cfg(test)]
 mod layers;
@@ -52,14 +47,10 @@ enum Command {
     Docs(docs::Docs),
     /// Check the dependencies against deny.toml: licences, bans and sources
     Deny(deny::Deny),
-    /// Compile for every release platform whose standard library is installed
-    CheckTargets(check_targets::CheckTargets),
-    /// Build the release archives, checksums, krew manifests and krew index
-    Dist(dist::Dist),
+    #[command(flatten)]
+    Delivery(delivery::Command),
     /// Start an etcd cluster, corrupt one member, diagnose it and repair it
     Demo(demo::Demo),
-    /// Install the kubectl and Docker plugins with their completion scripts and manual pages
-    Install(install::Install),
     /// Install the test dependencies and run the tests
     Test(test::Test),
     /// Install and unpack everything the lab and the tests need
@@ -86,10 +77,8 @@ fn run(command: Command, printer: Printer) -> Result<ExitCode, ShownError> {
         Command::Fuzz(fuzz) => fuzz.run(printer),
         Command::Docs(docs) => docs.run(printer),
         Command::Deny(deny) => deny.run(printer),
-        Command::CheckTargets(check) => check.run(printer),
-        Command::Dist(dist) => dist.run(printer),
+        Command::Delivery(command) => command.run(printer),
         Command::Demo(demo) => demo.run(printer),
-        Command::Install(install) => install.run(printer),
         Command::Test(test) => test.run(printer),
         Command::Setup(setup) => setup.run(printer),
         Command::Lab(lab) => lab.run(printer),

@@ -10,8 +10,8 @@ use clap::Args;
 use cli::output::Printer;
 use lab::{Lab, LabSpec, setup};
 
-use crate::cargo::{cargo, tool};
 use crate::setup::Setup;
+use delivery::cargo::{cargo, tool};
 
 /// Builds every test, and every program that a test runs.
 const BUILD_TESTS: [&str; 4] = ["test", "--workspace", "--features=lab", "--no-run"];

@@ -11,7 +11,7 @@ use containers::inspect::{Changes, parse_name, parse_pair};
 use docker_client::EngineOptions;
 
 pub const HELP: cli::Help = cli::Help {
-    program: crate::names::NAMES.file,
+    program: cli::invocation::INSPECT_RUN.file,
     flags: "all file output redact set-arg image recreate host dir",
     tasks: &[("Set up", &["install-plugin", "completion"])],
 };

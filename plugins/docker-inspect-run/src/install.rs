@@ -10,8 +10,8 @@ use base::error::ShownError;
 use cli::output::Printer;
 use cli::system::link_program;
 
-use crate::names::{KUBECTL_FILE, NAMES};
 use crate::plugin_call::{METADATA_COMMAND, PLUGIN_NAME, is_this_plugins_metadata};
+use cli::invocation::{INSPECT_RUN, INSPECT_RUN_FOR_KUBECTL};
 
 /// Links this binary into docker's plugin directory under the name that docker requires.
 pub fn install(
@@ -78,7 +78,8 @@ fn stable_link_target(program: &Path, link: &Path, search_path: Option<&OsStr>) 
     let folders = search_path.into_iter().flat_map(std::env::split_paths);
     folders
         .flat_map(|folder| {
-            [NAMES.file, KUBECTL_FILE].map(|name| folder.join(format!("{name}{EXE_SUFFIX}")))
+            [INSPECT_RUN.file, INSPECT_RUN_FOR_KUBECTL]
+                .map(|name| folder.join(format!("{name}{EXE_SUFFIX}")))
         })
         .find(links_to_program)
         .unwrap_or_else(|| program.to_owned())
@@ -139,7 +140,7 @@ mod tests {
         let link_target = || stable_link_target(&program, &link, Some(&path));
         // The binary's directory is on PATH, but only a symlink counts.
         assert_eq!(link_target(), program);
-        let krew_link = bin.join(KUBECTL_FILE);
+        let krew_link = bin.join(INSPECT_RUN_FOR_KUBECTL);
         symlink("/no/such/file", &krew_link)?;
         assert_eq!(link_target(), program);
         std::fs::remove_file(&krew_link)?;

@@ -23,5 +23,4 @@ mod remove_old;
 mod run;
 mod signals;
 
-pub use names::{KUBECTL_FILE, NAMES};
 pub use run::{command, run};

@@ -4,30 +4,21 @@
 use std::ffi::OsStr;
 use std::path::Path;
 
-use cli::invocation::ProgramNames;
+use cli::invocation::{INSPECT_RUN, INSPECT_RUN_FOR_KUBECTL};
 
 use crate::plugin_call::PLUGIN_NAME;
-
-/// The program's names as a kubectl plugin and as a standalone binary.
-pub const NAMES: ProgramNames = ProgramNames {
-    plugin: "kubectl docker-inspect-run",
-    file: "docker-inspect-run",
-};
-
-/// The file that kubectl runs `kubectl docker-inspect-run` from.
-pub const KUBECTL_FILE: &str = "kubectl-docker_inspect_run";
 
 /// Returns the name that the program was invoked by. docker and kubectl each require a different file
 /// name.
 pub fn invoked_name(argv0: Option<&OsStr>) -> String {
     let file = argv0.and_then(|argv0| Path::new(argv0).file_stem());
     let file = file.unwrap_or_default().to_string_lossy();
-    if file == KUBECTL_FILE {
-        NAMES.plugin.to_owned()
+    if file == INSPECT_RUN_FOR_KUBECTL {
+        INSPECT_RUN.plugin.to_owned()
     } else if file.strip_prefix("docker-") == Some(PLUGIN_NAME) {
         format!("docker {PLUGIN_NAME}")
     } else {
-        NAMES.file.to_owned()
+        INSPECT_RUN.file.to_owned()
     }
 }
 

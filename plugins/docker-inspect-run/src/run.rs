@@ -10,9 +10,10 @@ use cli::completion::requested_words;
 use cli::output::Printer;
 
 use crate::args::{Cli, Command, HELP};
-use crate::names::{KUBECTL_FILE, NAMES, invoked_name};
+use crate::names::invoked_name;
 use crate::plugin_call::{PluginCall, metadata, parse_call};
 use crate::{completion, diff, exit, gather, install, print, recreate, remove_old};
+use cli::invocation::{INSPECT_RUN, INSPECT_RUN_FOR_KUBECTL};
 
 pub fn command() -> clap::Command {
     Cli::command()
@@ -60,7 +61,7 @@ async fn dispatch(cli: &Cli, printer: Printer) -> Result<(), ShownError> {
             return install::install(dir.as_deref(), cli.engine.config.as_deref(), printer);
         }
         Some(Command::Completion(command)) => {
-            return command.run(NAMES.file, KUBECTL_FILE, printer);
+            return command.run(INSPECT_RUN.file, INSPECT_RUN_FOR_KUBECTL, printer);
         }
         None => {}
     }

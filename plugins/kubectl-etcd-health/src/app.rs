@@ -21,7 +21,7 @@ use crate::{completion, exit};
     display_name = "kubectl etcd-health",
     bin_name = "kubectl etcd-health",
     version,
-    long_version = machine::long_version(env!("CARGO_PKG_VERSION"), env!("SOURCE_COMMIT")),
+    long_version = machine::long_version(env!("CARGO_PKG_VERSION"), env!("SOURCE_COMMIT"), inspector::EMBEDDED),
     args_conflicts_with_subcommands = true,
     after_help = EXAMPLES
 )]
@@ -79,6 +79,7 @@ pub fn run(argv: Vec<OsString>) -> u8 {
         Ok(app) => app,
         Err(code) => return code,
     };
+    machine::inspectors::provide(inspector::EMBEDDED);
     let printer = app.printer.printer();
     match commands::run(app.command, &app.check, NAMES.file, printer) {
         Ok(code) => code,

@@ -21,7 +21,7 @@ use crate::{completion, exit};
     display_name = "kubectl etcd-replace",
     bin_name = "kubectl etcd-replace",
     version,
-    long_version = machine::long_version(env!("CARGO_PKG_VERSION"), env!("SOURCE_COMMIT")),
+    long_version = machine::long_version(env!("CARGO_PKG_VERSION"), env!("SOURCE_COMMIT"), inspector::EMBEDDED),
     after_help = EXAMPLES
 )]
 struct App {
@@ -73,6 +73,7 @@ pub fn run(argv: Vec<OsString>) -> u8 {
         Ok(app) => app,
         Err(code) => return code,
     };
+    machine::inspectors::provide(inspector::EMBEDDED);
     let printer = app.printer.printer();
     match commands::run(app.command, printer) {
         Ok(code) => code,

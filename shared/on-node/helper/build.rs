@@ -106,10 +106,11 @@ pub fn build(
     let mut errors = String::new();
     for linker in [&WITH_LLD[..], &with_cc[..]] {
         let flags = [&common[..], linker].concat();
-        match build_release(
+        match build_in_profile(
             cargo(),
             manifest,
             triple,
+            "release",
             &flags,
             &out.join("helper-target"),
         ) {
@@ -120,16 +121,17 @@ pub fn build(
     Err(format!("cannot build the helper binary for {triple}:\n{errors}").into())
 }
 
-/// Runs a release build, and returns the directory with the binaries or cargo's messages.
-pub fn build_release(
+/// Returns the directory with the binaries or cargo's messages.
+pub fn build_in_profile(
     mut cargo: Command,
     manifest: &Path,
     triple: &str,
+    profile: &str,
     flags: &[&str],
     target_dir: &Path,
 ) -> Result<PathBuf, String> {
     let output = cargo
-        .args(["build", "--quiet", "--release", "--locked"])
+        .args(["build", "--quiet", "--locked", "--profile", profile])
         .arg("--manifest-path")
         .arg(manifest)
         .args(["--target", triple])
@@ -144,7 +146,7 @@ pub fn build_release(
         .output()
         .map_err(|error| error.to_string())?;
     match output.status.success() {
-        true => Ok(target_dir.join(triple).join("release")),
+        true => Ok(target_dir.join(triple).join(profile)),
         false => Err(String::from_utf8_lossy(&output.stderr).into_owned()),
     }
 }

@@ -27,11 +27,17 @@ fn main() -> Result<(), Box<dyn Error>> {
     }
     helper::watch_installed_targets();
     let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
-    // The build takes a minute, so clippy, the tests and the release share it. OUT_DIR is
+    // The build takes a minute, so clippy and the tests share it. OUT_DIR is
     // below TARGET/PROFILE/build, at a depth that cargo does not promise.
     let build_dir = out.ancestors().find(|path| path.ends_with("build"));
-    let target_dir = build_dir.and_then(|path| path.parent()?.parent());
-    let target_dir = target_dir.unwrap_or(&out).join("inspector");
+    let profile_dir = build_dir.and_then(Path::parent).unwrap_or(&out);
+    let target_dir = profile_dir.with_file_name("inspector");
+    // Users upload it to their nodes, tests run it on large files, and the demo must build quickly.
+    let profile = match env::var("PROFILE")?.as_str() {
+        "release" => "dist",
+        _ if profile_dir.ends_with("xtask") => "xtask",
+        _ => "release",
+    };
     let mut embedded = String::from("&[\n");
     for (architecture, triples) in helper::TARGETS {
         // The musl target is listed last. Its binary is smaller and needs no C toolchain.
@@ -47,7 +53,7 @@ fn main() -> Result<(), Box<dyn Error>> {
                      {architecture}, `recover` copies the files of such nodes. `cargo build -vv` shows the cause"
                 );
             };
-            build(triple, &target_dir).inspect_err(warn).ok()
+            build(triple, profile, &target_dir).inspect_err(warn).ok()
         });
         let Some(binary) = built else { continue };
         let path = out.join(format!("etcd-inspector-{architecture}.deflate"));
@@ -63,7 +69,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(fs::write(out.join("embedded.rs"), embedded)?)
 }
 
-fn build(triple: &str, target_dir: &Path) -> Result<PathBuf, String> {
+fn build(triple: &str, profile: &str, target_dir: &Path) -> Result<PathBuf, String> {
     let outer_flags = env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
     // A release is only reproducible without the paths of the machine that built it.
     let mut flags: Vec<_> = (outer_flags.split('\u{1f}'))
@@ -78,6 +84,13 @@ fn build(triple: &str, target_dir: &Path) -> Result<PathBuf, String> {
         flags.extend(helper::WITH_LLD);
     }
     let manifest = Path::new("program/Cargo.toml");
-    let directory = helper::build_release(helper::cargo(), manifest, triple, &flags, target_dir)?;
+    let directory = helper::build_in_profile(
+        helper::cargo(),
+        manifest,
+        triple,
+        profile,
+        &flags,
+        target_dir,
+    )?;
     Ok(directory.join("etcd-inspector"))
 }

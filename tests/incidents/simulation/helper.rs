@@ -48,8 +48,10 @@ static HELPER: LazyLock<File> = LazyLock::new(|| {
             .unwrap(),
     )
 });
-static INSPECTOR: LazyLock<File> =
-    LazyLock::new(|| executable(inspector::binary(std::env::consts::ARCH).unwrap()));
+static INSPECTOR: LazyLock<File> = LazyLock::new(|| {
+    machine::inspectors::provide(inspector::EMBEDDED);
+    executable(machine::inspectors::binary(std::env::consts::ARCH).unwrap())
+});
 
 pub fn unpack_programs() {
     LazyLock::force(&HELPER);

@@ -3,7 +3,7 @@
 //! What `cargo xtask` runs first. xtask links the whole product, so this builds it in the profile that the
 //! command needs anyway. The product is then compiled once instead of twice.
 
-#[path = "../../src/cargo.rs"]
+#[path = "../../delivery/src/cargo.rs"]
 mod cargo;
 
 use std::process::{Command, ExitCode};
@@ -25,6 +25,8 @@ fn main() -> io::Result<ExitCode> {
             return Ok(ExitCode::FAILURE);
         }
         xtask = cargo::tool(env::current_exe()?.with_file_name("../debug/xtask"));
+    } else if matches!(name.to_str(), Some("install" | "dist" | "check-targets")) {
+        xtask.args(["run", "--profile=xtask", "--package=delivery", "--"]);
     } else {
         xtask.args(["run", "--profile=xtask", "--package=xtask", "--"]);
     }

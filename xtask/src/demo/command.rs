@@ -78,7 +78,7 @@ impl Demo {
 }
 
 fn build() -> Result<(), ShownError> {
-    let status = crate::cargo::cargo()
+    let status = delivery::cargo::cargo()
         // Selecting xtask too keeps the features of the libraries that were just compiled for it.
         .args(["build", "--quiet", "--profile=xtask"])
         .arg("--package=xtask")

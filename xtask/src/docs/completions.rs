@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use cli::completion::{Shell, kubectl_helper_script, script};
-use cli::invocation::PLUGINS;
-use docker_inspect_run::{KUBECTL_FILE, NAMES as INSPECT_RUN};
+use cli::invocation::{INSPECT_RUN, INSPECT_RUN_FOR_KUBECTL, PLUGINS};
 
 use super::page::Page;
 
@@ -21,7 +20,7 @@ pub fn pages() -> Vec<Page> {
         })
     });
     let plugins = PLUGINS.iter().map(|names| names.file);
-    let helpers = plugins.chain([KUBECTL_FILE]).map(|plugin| {
+    let helpers = plugins.chain([INSPECT_RUN_FOR_KUBECTL]).map(|plugin| {
         let name = plugin.replacen("kubectl-", "kubectl_complete-", 1);
         Page::new(FOLDER, &name, kubectl_helper_script(plugin)).executable()
     });

@@ -16,9 +16,9 @@ const FLAGS: &[&str] = &[
 
 /// Builds the targets and gives the folder they are in.
 pub fn build(root: &Path) -> Result<PathBuf, String> {
-    let host = crate::dist::host().map_err(|error| error.one_line())?;
+    let host = delivery::dist::host().map_err(|error| error.one_line())?;
     let target_dir = root.join("target/fuzz/build");
-    let built = crate::cargo::cargo()
+    let built = delivery::cargo::cargo()
         .args(["build", "--release", "--locked", "--manifest-path"])
         .arg(root.join("fuzz/Cargo.toml"))
         // Named, so that what runs while building goes without the flags.

@@ -74,7 +74,7 @@ pub async fn assess_cluster(
         };
     }
     TopologyCache::remember(&observation, &cache_keys);
-    observation.unfinished_runs = engine::journal::unfinished_runs(&observation);
+    observation.unfinished_runs = journal::unfinished_runs(&observation);
     // The other formats have promised the URL.
     if matches!(args.output, OutputFormat::Table | OutputFormat::Wide) {
         observation.name_unstarted_members();

@@ -130,7 +130,7 @@ async fn check(
         ..ObserveOptions::default()
     };
     let mut observation = Box::pin(observe(access, &options)).await?;
-    observation.unfinished_runs = engine::journal::unfinished_runs(&observation);
+    observation.unfinished_runs = journal::unfinished_runs(&observation);
 
     let view = ClusterView::new(&observation);
     let horizon = if args.upgrade_to.is_some() {
@@ -147,7 +147,7 @@ async fn check(
         ));
     }
     let next = command_for_nodes(args, &observation);
-    let snapshots = engine::journal::runs_directory()
+    let snapshots = journal::runs_directory()
         .unwrap_or_default()
         .with_file_name("snapshots");
     let backup = Box::pin(cluster::backups::check_newest(
@@ -190,7 +190,7 @@ fn select<'v, 'a>(
     };
     let mut node = name;
     if members.iter().all(|it| node_of(it.observed) != name) {
-        let target = engine::target::find(view.observation, name, /* is_node */ false)?.target;
+        let target = cluster::target::find(view.observation, name, /* is_node */ false)?.target;
         let member = view
             .member_of(&target)
             .filter(|it| it.listed().is_some())

@@ -11,6 +11,7 @@ pub mod data;
 pub mod next_start;
 pub mod observe;
 mod postmortem;
+pub mod target;
 pub mod top;
 
 pub use assess::assess;

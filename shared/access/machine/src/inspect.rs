@@ -5,6 +5,7 @@
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
+use crate::inspectors::binary_for;
 use crate::requests::Request;
 use crate::{HELPER_INPUT, Machine, RemoteMachine};
 
@@ -127,14 +128,4 @@ impl RemoteMachine {
             Err(reason) => Err(reason.clone()),
         }
     }
-}
-
-/// Reads the architecture from the ELF header of a program that runs on the node.
-async fn binary_for(machine: &dyn Machine) -> Result<&'static [u8], String> {
-    let header = machine
-        .read_range("/proc/self/exe", 0, inspector::ELF_HEADER_BYTES)
-        .await
-        .map_err(|error| error.to_string())?;
-    Ok(inspector::binary_for_elf_header(&header)
-        .ok_or("this build has no inspector for the node's architecture")?)
 }

@@ -8,6 +8,7 @@ pub mod container;
 pub mod cri;
 mod download;
 mod inspect;
+pub mod inspectors;
 mod interface;
 mod inventory;
 #[cfg(target_os = "linux")]

@@ -4,14 +4,16 @@
 
 use node_helper::Architecture;
 
+use crate::inspectors::Embedded;
+
 /// What a plugin's `--version` prints after its name.
-pub fn long_version(version: &str, commit: &str) -> String {
+pub fn long_version(version: &str, commit: &str, inspectors: Embedded) -> String {
     let helpers = architectures(|it| node_helper::binary(it).is_some());
-    let inspectors = architectures(|it| inspector::is_embedded(it.name()));
+    let inspectors = architectures(|it| inspectors.iter().any(|(name, _)| *name == it.name()));
     format!("{version}\nnode helpers: {helpers}\nnode inspectors: {inspectors}\ncommit: {commit}")
 }
 
-fn architectures(is_embedded: fn(Architecture) -> bool) -> &'static str {
+fn architectures(is_embedded: impl Fn(Architecture) -> bool) -> &'static str {
     match [Architecture::X86_64, Architecture::Aarch64].map(is_embedded) {
         [true, true] => "amd64, arm64",
         [true, false] => "amd64",

@@ -2,8 +2,8 @@
 
 //! Tells the user, after a step was refused, what the operation had already changed and what was undone.
 
-use crate::journal::{Outcome, Run};
 use crate::{Context, Kind, StepId};
+use journal::{Outcome, Run};
 
 pub(crate) fn print_before_refusal(context: &Context) {
     let text = describe_before_refusal(&context.run(), context.may_have_changed.get());

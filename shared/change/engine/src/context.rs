@@ -20,7 +20,6 @@ use base::plugin::Plugin;
 use base::retry::RETRY_PAUSE;
 use base::stop_flag::StopFlag;
 use cli::output::Printer;
-use cli::system::{machine_name, user_name};
 use cluster::access::Settings;
 use indicatif::ProgressBar;
 use jiff::Timestamp;
@@ -29,9 +28,9 @@ use member_manager::view::LockHolder;
 
 use self::lease::Lease;
 use self::peers::Peers;
-use crate::journal::{Event, Journal, Run, load_runs};
 use crate::progress::{Detail, Progress, Remark};
-use crate::{Cluster, Failure, Kind, Options, stamp};
+use crate::{Cluster, Failure, Kind, Options};
+use journal::{Event, Journal, Run, load_runs};
 
 /// The flags and the printer with which a command opens an operation.
 #[derive(Clone)]
@@ -115,42 +114,10 @@ pub struct Context {
     journal: Option<Journal>,
 }
 
-impl Run {
-    /// Creates a run that has no journal yet. `subject_name` is what the user called the thing to change.
-    pub fn new(operation: Kind, subject_name: &str) -> Self {
-        let is_safe_in_path = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
-        let safe_name = subject_name.replace(|c: char| !is_safe_in_path(c), "_");
-        let safe_name: String = safe_name.chars().take(64).collect();
-        let stamp = stamp(Timestamp::now());
-        Self {
-            run: format!("{stamp}-{safe_name}-{}", std::process::id()),
-            operation,
-            member: Self::ALL_MEMBERS.to_owned(),
-            named: subject_name.to_owned(),
-            who: format!("{}@{}", user_name(), machine_name()),
-            stamp,
-            ..Self::default()
-        }
-    }
-
-    /// Describes another machine's run from its id, `STAMP-NAME-PID`. Only a recovery's id shows the
-    /// operation, so any other run counts as a replacement.
-    pub fn from_id(id: &str) -> Self {
-        let (_stamp, name_and_pid) = id.split_once('-').unwrap_or_default();
-        let (name, _pid) = name_and_pid.rsplit_once('-').unwrap_or_default();
-        Self {
-            run: id.to_owned(),
-            named: name.to_owned(),
-            operation: base::stamp::of_recovery(id).map_or(Kind::Replace, |_| Kind::Recover),
-            ..Self::default()
-        }
-    }
-}
-
 impl Context {
     /// Creates the context of a new run, or of an unfinished one that is resumed.
     pub fn new(cluster: Cluster, mut options: Options, printer: Printer, mut run: Run) -> Self {
-        let runs_dir = crate::journal::directory_with(&options.runs_dir, &run.run);
+        let runs_dir = journal::directory_with(&options.runs_dir, &run.run);
         run.folder = runs_dir.join(&run.run);
         if runs_dir != options.runs_dir {
             // The run has to find the snapshots that it has already saved.

@@ -6,7 +6,7 @@ use etcd_api::EtcdError;
 use member_manager::NodeError;
 use planner::Refusal;
 
-use crate::journal::JournalError;
+use journal::JournalError;
 
 /// Why a step did not finish.
 #[derive(Debug)]

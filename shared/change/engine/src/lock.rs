@@ -3,6 +3,7 @@
 //! The lock in etcd: a leased key outside the API server's part of the key space. Its value names a *run*
 //! (one execution of an operation, which later processes can resume) and the *token* of one such process.
 
+use journal::{Run, is_in_use, load_runs};
 use std::time::Duration;
 
 use etcd_api::{Compare, CompareOp, EtcdClient, EtcdError, PutOptions, Txn, TxnOp};
@@ -109,6 +110,13 @@ pub fn writes_are_forbidden(error: &EtcdError) -> bool {
         }
         _ => false,
     }
+}
+
+/// Returns the run of a lock, if this machine's journal shows that the process which took the lock has ended.
+pub fn ended_run_of(holder: &LockHolder, runs_dir: &std::path::Path) -> Option<Run> {
+    let mut runs = load_runs(runs_dir).ok()?.into_iter();
+    let run = runs.find(|run| run.run == holder.run && run.tokens.contains(&holder.token))?;
+    (!is_in_use(runs_dir, &run.run).ok()?).then_some(run)
 }
 
 #[cfg(test)]

@@ -6,8 +6,8 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use planner::Refusal;
 
-use crate::journal::Outcome;
 use crate::{Context, Failure, Report, StepId, Summary};
+use journal::Outcome;
 
 pub type Steps<O> = Vec<Box<dyn Step<O>>>;
 

@@ -11,8 +11,8 @@ use cli::output::{Printer, Style};
 use planner::Refusal;
 use serde::Serialize;
 
-use crate::journal::Outcome;
 use crate::{Options, Plan, Report, Table};
+use journal::Outcome;
 
 /// The values of `-o`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]

@@ -6,8 +6,8 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use crate::journal::Outcome;
 use crate::{Context, Kind};
+use journal::Outcome;
 
 #[derive(Debug, Serialize)]
 pub struct Report {

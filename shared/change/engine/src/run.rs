@@ -7,8 +7,8 @@ use std::rc::Rc;
 
 use base::error::ShownError;
 
-use crate::journal::{Event, Outcome};
 use crate::{Failure, Operation, Report, Step, StepId, changes, output};
+use journal::{Event, Outcome};
 
 /// Why a run stopped before its end.
 #[derive(Debug)]

@@ -4,9 +4,10 @@
 //! run's lock files, which would block every other repair, and changes no member's data.
 
 use base::error::ShownError;
+use cluster::target;
 use diagnosis::view::{ClusterView, Target};
 use engine::journal::{Event, Outcome, Run, load_runs};
-use engine::{Context, Environment, Kind, Options, command, exit, target};
+use engine::{Context, Environment, Kind, Options, command, exit};
 use member_manager::NodeRequest;
 use member_manager::view::{LockHolder, NodeView};
 use model::Observation;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use base::error::ShownError;
 use cluster::data::StoredData;
+use cluster::target::ResolvedTarget;
 use diagnosis::blockers::Candidate;
 use diagnosis::view::{ClusterView, MemberView, Target};
-use engine::target::ResolvedTarget;
 use engine::{Context, Failure, Kind};
 use futures_util::future::join_all;
 use machine::Machine;
@@ -34,7 +34,7 @@ pub fn named_member<'v, 'a>(
     view: &'v ClusterView<'a>,
     name: &str,
 ) -> Result<&'v MemberView<'a>, ShownError> {
-    let target = engine::target::find(view.observation, name, /* is_node */ false)?.target;
+    let target = cluster::target::find(view.observation, name, /* is_node */ false)?.target;
     view.member_of(&target).ok_or_else(|| {
         let hint = format!("List the members:\n  {}", view.commands().health_command());
         ShownError::usage(format!("\"{name}\" is not a member of this cluster")).with_hint(hint)

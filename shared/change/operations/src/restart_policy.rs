@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use base::error::ShownError;
-use engine::journal::{Outcome, Run, load_definition, load_runs};
+use engine::journal::{Outcome, Run, load_runs};
 use engine::{Context, Kind};
 use member_manager::MemberDefinition;
 use member_manager::view::NodeView;
@@ -59,7 +59,7 @@ fn find(runs: &[Run], current: &Run, container: Option<&str>) -> Option<MemberDe
 }
 
 fn definitions(run: &Run) -> Vec<MemberDefinition> {
-    let load = |directory: &Path| load_definition(directory).ok()?;
+    let load = |directory: &Path| engine::definition::load(directory).ok()?;
     if run.operation != Kind::Recover {
         return Vec::from_iter(load(&run.folder));
     }
@@ -84,7 +84,7 @@ mod tests {
             ..MemberDefinition::default()
         };
         let journal = Journal::open(runs, run).unwrap();
-        journal.save_definition(&definition).unwrap();
+        engine::definition::save(&journal, &definition).unwrap();
     }
 
     fn run(runs: &Path, name: &str, outcome: Option<Outcome>) -> Run {

@@ -2,7 +2,7 @@
 //! Derives the size, version and flags of a rehearsal's cluster from a real cluster.
 
 use base::error::ShownError;
-use engine::target;
+use cluster::target;
 use model::{EtcdConfig, Observation, Version};
 
 const DEFAULT_MEMBERS: usize = 3;

@@ -34,6 +34,14 @@ pub const PLUGINS: [ProgramNames; 2] = [
     },
 ];
 
+pub const INSPECT_RUN: ProgramNames = ProgramNames {
+    plugin: "kubectl docker-inspect-run",
+    file: "docker-inspect-run",
+};
+
+/// The file that kubectl runs `kubectl docker-inspect-run` from.
+pub const INSPECT_RUN_FOR_KUBECTL: &str = "kubectl-docker_inspect_run";
+
 /// Whether this process was run without kubectl. Unset counts as false.
 static RUNS_WITHOUT_KUBECTL: OnceLock<bool> = OnceLock::new();
 

@@ -24,6 +24,7 @@ const LOG: &str = "2026-12-01 10:00:00.000000 I | etcdmain: etcd Version: 3.4.23
 
 /// Checks one local member that has exited with this log, and returns its finding.
 async fn finding(data_dir: &Path, log: &str) -> Finding {
+    machine::inspectors::provide(inspector::EMBEDDED);
     let machine = machine::local(&Default::default()).unwrap();
     let storage = read_storage(machine.as_ref(), data_dir.display().to_string(), None).await;
     let identity = etcd_files::wal_identity(&data_dir.join("member/wal"));

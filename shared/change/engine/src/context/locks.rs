@@ -91,7 +91,7 @@ impl Context {
     /// replacement that may be waiting for this start.
     pub fn may_take_lock_of(&self, other: &LockHolder) -> bool {
         let is_start = self.run().operation == crate::Kind::Restart;
-        crate::journal::ended_run_of(other, &self.options.runs_dir).is_some_and(|run| {
+        crate::lock::ended_run_of(other, &self.options.runs_dir).is_some_and(|run| {
             !run.is_unfinished() || is_start && run.operation == crate::Kind::Replace
         })
     }

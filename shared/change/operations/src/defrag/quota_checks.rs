@@ -3,9 +3,9 @@
 //! Checks a member's node before `defrag --quota` restarts it: the member must come back with the same data
 //! and version, and have room for the larger database.
 
+use cluster::target::{self, ResolvedTarget};
 use diagnosis::quota::{NodeCapacity, configured_bytes};
 use diagnosis::view::MemberView;
-use engine::target::{self, ResolvedTarget};
 use engine::{Failure, refuse};
 use member_manager::NodeError;
 use member_manager::view::{NodeView, Obstacle};

@@ -19,8 +19,9 @@ use rustls::client::danger::ServerCertVerifier;
 use serde::{Deserialize, Serialize};
 
 use base::error::ShownError;
+use cluster::target;
 use engine::journal::Run;
-use engine::{Cluster, Options, StepId, target};
+use engine::{Cluster, Options, StepId};
 use member_manager::view::{LockHolder, NodeView, RuntimeState};
 use member_manager::{MemberManager, fatal_line};
 

@@ -5,10 +5,10 @@
 use std::time::Duration;
 
 use base::error::ShownError;
+use cluster::target::{self, ResolvedTarget};
 use diagnosis::blockers::{CLUSTER_API_DIRECTORY, Candidate, MachineAccess};
 use diagnosis::view::{ClusterView, Target};
-use engine::journal::{Run, load_definition};
-use engine::target::{self, ResolvedTarget};
+use engine::journal::Run;
 use engine::{Context, Environment, Kind, StepId};
 use member_manager::NodeRequest;
 use member_manager::view::{NodeView, RuntimeState};
@@ -56,10 +56,10 @@ impl Removal {
         let cluster = environment.cluster();
         let runs = environment.unfinished_runs(Kind::Remove)?;
         let no_hint = |_: &Observation| None;
-        let located = target::locate(&cluster, name, /* unfinished */ None, no_hint).await;
+        let located = engine::target::locate(&cluster, name, /* unfinished */ None, no_hint).await;
         let is_same_member = |run: &&Run| match &located {
             Ok((observation, _, resolved)) => {
-                resolved.is_subject_of(run, name, observation.cluster_id)
+                run.concerns(&resolved.target, name, observation.cluster_id)
             }
             Err(_) => run.is_unfinished_with_name(name),
         };
@@ -125,7 +125,7 @@ impl Removal {
         let no_hint = |_: &Observation| None;
         // The lookup can fail if the run has already removed the member. `record` still describes it.
         let (observation, resolved) =
-            match target::locate(&cluster, &run.named, Some(run), no_hint).await {
+            match engine::target::locate(&cluster, &run.named, Some(run), no_hint).await {
                 Ok((observation, _, resolved)) => (observation, resolved),
                 Err(_) => (cluster.observe_fully().await?, ResolvedTarget::default()),
             };
@@ -157,7 +157,8 @@ impl Removal {
         let mut removal = Self::new(context, observation, record).await;
         removal.state.continue_run(run);
         // Use the saved definition only if the step `Save` has finished, which sets `restart_policy`.
-        removal.definition = load_definition(&run.folder)?.filter(|_| run.restart_policy.is_some());
+        removal.definition =
+            engine::definition::load(&run.folder)?.filter(|_| run.restart_policy.is_some());
         if removal.record.stops_member {
             let (may_use_pod, is_node_optional) = (destroyed.is_empty(), false);
             removal

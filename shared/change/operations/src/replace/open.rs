@@ -11,10 +11,10 @@ use base::error::ShownError;
 use base::plugin::Plugin;
 use base::shell::quote;
 use cluster::next_start::Horizon;
+use cluster::target::ResolvedTarget;
 use diagnosis::blockers::Candidate;
 use diagnosis::view::{ClusterView, Target};
-use engine::journal::{Event, Journal, Outcome, Run, is_in_use, load_definition, load_runs};
-use engine::target::{self, ResolvedTarget};
+use engine::journal::{Event, Journal, Outcome, Run, is_in_use, load_runs};
 use engine::{Cluster, Context, Environment, Kind, Options, StepId, stamp};
 use jiff::Timestamp;
 use member_manager::view::LockHolder;
@@ -123,14 +123,14 @@ impl LocatedMember {
             missing_member_hint(observation, name)
         };
         let (observation, member_name, resolved) =
-            target::locate(&cluster, name, resumed_run, not_found_hint).await?;
+            engine::target::locate(&cluster, name, resumed_run, not_found_hint).await?;
         let cluster_id = ClusterView::new(&observation).answering_cluster();
         if let Some(resumed_run) = resumed_run {
             check_same_cluster(&resumed_run.member, &resumed_run.cluster, cluster_id)?;
         }
         let unfinished = resumed_run.or_else(|| {
             runs.iter()
-                .find(|run| resolved.is_subject_of(run, name, cluster_id))
+                .find(|run| run.concerns(&resolved.target, name, cluster_id))
         });
         Ok(Self {
             unfinished: unfinished.cloned(),
@@ -438,7 +438,7 @@ fn update_run(run: &mut Run, state: &TargetState) -> Result<Option<MemberDefinit
     // Use the local definition only if the step `Save` has finished, which sets `restart_policy`. An
     // unfinished `Save` must run again, because it may still have to write the record on the node.
     if run.restart_policy.is_some()
-        && let Some(stored) = load_definition(&run.folder)?
+        && let Some(stored) = engine::definition::load(&run.folder)?
     {
         return Ok(Some(stored));
     }
@@ -485,7 +485,7 @@ fn missing_member_hint(observation: &Observation, name: &str) -> Option<String> 
 fn rescue_hint(run: &Run, is_listed: bool) -> Option<String> {
     // The scripts exist only if this machine has the run's journal, with a saved definition.
     run.last_at?;
-    load_definition(&run.folder).ok()??;
+    engine::definition::load(&run.folder).ok()??;
     let script = match is_listed {
         true => RESCUE_BEFORE,
         false => RESCUE_AFTER,

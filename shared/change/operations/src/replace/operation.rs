@@ -98,12 +98,13 @@ impl Operation for Replacement {
         // For a rejoin, the recovery has saved the definition.
         let is_stored = has_saved_event || self.is_rejoin;
         if let Some(definition) = self.definition.as_ref().filter(|_| !is_stored) {
-            self.context.journal()?.save_definition(definition)?;
+            engine::definition::save(self.context.journal()?, definition)?;
             // A journal must start with `Begun`. In a run taken over from another machine, the first
             // checkpoint precedes that event, so the next checkpoint writes `Saved`.
             let journal_has_entries = run.last_at.is_some();
             if journal_has_entries {
-                self.context.write_event(Event::saved(definition))?;
+                self.context
+                    .write_event(engine::definition::saved_event(definition))?;
             }
         }
         Ok(())
@@ -162,7 +163,7 @@ impl ClusterOperation for Replacement {
             "the new member {old_id} cannot continue with its data, so it is replaced as well"
         ));
         let stamp = engine::stamp(Timestamp::now());
-        self.context.journal()?.archive_definition(&stamp)?;
+        engine::definition::archive(self.context.journal()?, &stamp)?;
         self.context
             .write_event(Event::BegunAgain { old_id, stamp })?;
         self.definition = None;

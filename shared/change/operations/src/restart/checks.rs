@@ -201,7 +201,7 @@ pub(crate) fn has_started_successor(
     context: &Context,
     holder: &member_manager::view::LockHolder,
 ) -> bool {
-    let run = engine::journal::ended_run_of(holder, &context.options.runs_dir);
+    let run = engine::lock::ended_run_of(holder, &context.options.runs_dir);
     run.is_some_and(|run| {
         run.operation == engine::Kind::Replace && run.furthest >= Some(engine::StepId::Wait)
     })

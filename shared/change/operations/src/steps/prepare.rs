@@ -191,11 +191,11 @@ impl<O: MemberOperation> Step<O> for Save {
         definition.had_displaced_data = member.is_some_and(|m| m.displaced_database().is_some());
         definition.data_fingerprint = operation.node_view().data.fingerprint;
         crate::restart_policy::inherit(context, operation.node_view(), &mut definition)?;
-        context.journal()?.save_definition(&definition)?;
+        engine::definition::save(context.journal()?, &definition)?;
         if let Some(record) = operation.node_record(&definition) {
             context.allow_full_disk(self.node.write_record(&record).await)?;
         }
-        context.write_event(Event::saved(&definition))?;
+        context.write_event(engine::definition::saved_event(&definition))?;
         operation.set_definition(definition);
         Ok(())
     }

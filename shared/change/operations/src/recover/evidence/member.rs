@@ -6,8 +6,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use base::error::ShownError;
+use cluster::target;
 use diagnosis::view::Target;
-use engine::target;
 use etcd_api::Endpoint;
 use etcd_files::inventory::Inventory;
 use machine::Machine;

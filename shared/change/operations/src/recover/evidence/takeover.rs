@@ -4,8 +4,10 @@
 //! its member, which then is in no member list.
 
 use base::error::ShownError;
-use engine::journal::{Event, Journal, Outcome, Run, ended_run_of, load_definition, load_runs};
-use engine::{Environment, Kind, Options, StepId, target};
+use cluster::target;
+use engine::journal::{Event, Journal, Outcome, Run, load_runs};
+use engine::lock::ended_run_of;
+use engine::{Environment, Kind, Options, StepId};
 use member_manager::view::MemberDefinition;
 use model::ListedMember;
 
@@ -87,7 +89,7 @@ impl Recovery {
     ) {
         if let Some(earlier) = self
             .replacement_of(member)
-            .and_then(|run| load_definition(&run.folder).ok()?)
+            .and_then(|run| engine::definition::load(&run.folder).ok()?)
         {
             (definition.restart_policy, definition.restart_maximum) =
                 (earlier.restart_policy, earlier.restart_maximum);

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use base::error::ShownError;
 use diagnosis::view::ClusterView;
-use engine::journal::{Event, Journal, load_definition};
+use engine::journal::{Event, Journal};
 use engine::{Failure, StepId};
 use futures_util::future::join_all;
 use member_manager::view::RuntimeState;
@@ -81,7 +81,7 @@ impl Recovery {
                 definition.data_fingerprint = node.view.data.fingerprint;
                 crate::restart_policy::inherit(&self.context, &node.view, &mut definition)?;
                 self.inherit_restart_policy(&self.members[position], &mut definition);
-                journal.save_definition(&definition)?;
+                engine::definition::save(&journal, &definition)?;
             }
         }
         Ok(())
@@ -362,7 +362,9 @@ impl Recovery {
         position: usize,
     ) -> Result<Option<MemberDefinition>, ShownError> {
         let run = &self.context.lock_holder.run;
-        Ok(load_definition(&self.member_runs_dir(position).join(run))?)
+        Ok(engine::definition::load(
+            &self.member_runs_dir(position).join(run),
+        )?)
     }
 
     pub(crate) fn save_record(&mut self) -> Result<(), ShownError> {

@@ -102,7 +102,7 @@ impl Recovery {
         self.check_quorum_is_lost(Some(&evidence))?;
         if self.record.choices.overwrite
             && let Ok(Some(holder)) = self.context.cluster.lock_holder(&self.observation).await
-            && engine::journal::ended_run_of(&holder, &self.context.options.runs_dir).is_none()
+            && engine::lock::ended_run_of(&holder, &self.context.options.runs_dir).is_none()
         {
             return refuse(holder.refusal());
         }

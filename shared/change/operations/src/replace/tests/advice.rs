@@ -8,9 +8,9 @@ use Fault::{
     Unreachable, Unstarted,
 };
 use Role::{Learner, Removed, Voter};
+use cluster::target;
 use diagnosis::rules::assess;
 use diagnosis::testing::{self as build, answered};
-use engine::target;
 use member_manager::view::RuntimeState;
 use model::{
     ClusterId, ListSource, ListedMember, Observation, Probe, ProbeErrorKind, ProcessState,

@@ -2,7 +2,7 @@
 //! Tests how a name, id or address is resolved to a member and its container.
 
 use cluster::access::process_from_inspect;
-use engine::target::{ResolvedTarget, find};
+use cluster::target::{ResolvedTarget, find};
 use model::{EtcdConfig, MemberId, MemberObservation, Observation, ProcessObservation};
 
 use super::fixtures::{dead, healthy, id, state};

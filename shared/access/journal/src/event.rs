@@ -5,7 +5,6 @@
 //! `Step` and `Done` around each step, and `Finished`. Journals of older releases must stay readable.
 
 use jiff::Timestamp;
-use member_manager::MemberDefinition;
 use model::MemberId;
 use serde::{Deserialize, Serialize};
 
@@ -125,15 +124,6 @@ pub enum Event {
     Finished {
         outcome: Outcome,
     },
-}
-
-impl Event {
-    pub fn saved(definition: &MemberDefinition) -> Self {
-        Self::Saved {
-            restart_policy: definition.restart_policy.clone(),
-            was_running: definition.was_running,
-        }
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,9 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::helper_build::is_installed;
 use base::error::ShownError;
 use cli::output::Printer;
-use lab::helper_build::is_installed;
 
 use super::package;
 
@@ -67,11 +67,23 @@ fn rustc_says(find: impl Fn(&str) -> Option<&str>) -> Result<String, ShownError>
 ///
 /// # Errors
 /// They do not build.
-pub fn build(root: &Path, target: &str, target_dir: &Path) -> Result<PathBuf, ShownError> {
+pub fn build(
+    root: &Path,
+    target: &str,
+    profile: &str,
+    target_dir: &Path,
+) -> Result<PathBuf, ShownError> {
     let mut command = crate::cargo::cargo();
     command
         .current_dir(root)
-        .args(["build", "--release", "--locked", "--target", target])
+        .args([
+            "build",
+            "--locked",
+            "--profile",
+            profile,
+            "--target",
+            target,
+        ])
         .arg("--target-dir")
         .arg(target_dir)
         .env(
@@ -86,7 +98,7 @@ pub fn build(root: &Path, target: &str, target_dir: &Path) -> Result<PathBuf, Sh
         .status()
         .map_err(|error| ShownError::failed("cargo could not be started").caused_by(error))?;
     if status.success() {
-        Ok(target_dir.join(target).join("release"))
+        Ok(target_dir.join(target).join(profile))
     } else {
         Err(
             ShownError::failed(format!("the release does not build for {target}"))

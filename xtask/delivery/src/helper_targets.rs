@@ -6,8 +6,8 @@ use std::ffi::OsStr;
 use std::io::ErrorKind;
 use std::process::Command;
 
+use crate::helper_build::{TARGETS, is_installed};
 use cli::output::Printer;
-use lab::helper_build::{TARGETS, is_installed};
 
 /// Adds a target for each node architecture that has none. A failure only limits the plugins, so the
 /// installation continues.

@@ -5,9 +5,9 @@
 use std::path::Path;
 use std::process::Command;
 
+use crate::helper_build::{TARGETS, is_installed};
 use base::error::ShownError;
 use cli::output::Printer;
-use lab::helper_build::{TARGETS, is_installed};
 
 use super::package;
 use super::platform::Platform;

@@ -10,14 +10,12 @@ use std::time::Duration;
 use base::error::{Explain, Kind};
 use cli::system::{Lock, create_private_dir, private_executable, private_file, sync_dir};
 use jiff::Timestamp;
-use member_manager::{MemberDefinition, RESCUE_AFTER, RESCUE_BEFORE};
 use serde::Serialize;
 
 use super::event::{Entry, Event};
 use super::location::{STATE_VARIABLE, directory_with};
 
 pub const JOURNAL_FILE: &str = "journal.jsonl";
-pub(crate) const DEFINITION: &str = "definition.json";
 /// [`is_in_use`] holds a journal's lock for less than this time.
 const IN_USE_CHECK_TIME: Duration = Duration::from_millis(100);
 
@@ -138,18 +136,14 @@ impl Journal {
         Ok(entry)
     }
 
-    /// Saves how the member is started, and scripts that re-create it with old or new settings.
-    pub fn save_definition(&self, saved: &MemberDefinition) -> Result<(), JournalError> {
-        self.save_json(DEFINITION, saved)?;
-        let (before, after) = (&saved.rescue_before, &saved.rescue_after);
-        self.write_atomically(RESCUE_BEFORE, before.as_bytes(), private_executable())?;
-        self.write_atomically(RESCUE_AFTER, after.as_bytes(), private_executable())?;
+    pub fn save_script(&self, name: &str, text: &str) -> Result<(), JournalError> {
+        self.write_atomically(name, text.as_bytes(), private_executable())?;
         sync(&self.directory)
     }
 
-    /// Renames the saved definition and scripts, so that those of the member's replacement can be saved.
-    pub fn archive_definition(&self, stamp: &str) -> Result<(), JournalError> {
-        for name in [DEFINITION, RESCUE_BEFORE, RESCUE_AFTER] {
+    /// Renames those of the files that exist, so that others can be saved under their names.
+    pub fn archive(&self, names: &[&str], stamp: &str) -> Result<(), JournalError> {
+        for name in names {
             let path = self.directory.join(name);
             match fs::rename(&path, self.directory.join(format!("{name}.before-{stamp}"))) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -210,8 +204,9 @@ pub fn is_in_use(runs_dir: &Path, run: &str) -> Result<bool, JournalError> {
     Ok(lock.map_err(io_error(&path, "read"))?.is_none())
 }
 
-pub fn load_definition(directory: &Path) -> Result<Option<MemberDefinition>, JournalError> {
-    match read_json(&directory.join(DEFINITION)) {
+/// Reads what [`Journal::save_json`] has stored, if anything.
+pub fn load_json<T: serde::de::DeserializeOwned>(path: &Path) -> Result<Option<T>, JournalError> {
+    match read_json(path) {
         Err(JournalError::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
             Ok(None)
         }

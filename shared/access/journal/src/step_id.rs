@@ -14,7 +14,7 @@ macro_rules! steps {
 
         impl StepId {
             /// What a slow step is waiting for, unless it has reported something more specific.
-            pub(crate) fn activity(self) -> &'static str {
+            pub fn activity(self) -> &'static str {
                 match self { $(Self::$variant => $activity,)* }
             }
         }
@@ -29,7 +29,7 @@ macro_rules! steps {
 
 impl StepId {
     /// Whether the step takes the vote of a working member away for a while.
-    pub(crate) fn interrupts_member(self) -> bool {
+    pub fn interrupts_member(self) -> bool {
         matches!(self, Self::Defragment | Self::RaiseQuota | Self::Restart)
     }
 }

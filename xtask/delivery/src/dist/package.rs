@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use cli::completion::kubectl_helper_script;
-use cli::invocation::PLUGINS;
-use docker_inspect_run::{KUBECTL_FILE, NAMES as INSPECT_RUN};
+use cli::invocation::{INSPECT_RUN, INSPECT_RUN_FOR_KUBECTL, PLUGINS};
 
 /// One program as it is released.
 #[derive(Clone, Copy, Debug)]
@@ -35,7 +34,7 @@ pub const ALL: [Package; 3] = [
         krate: "docker-inspect-run",
         program: INSPECT_RUN.file,
         krew: "docker-inspect-run",
-        kubectl_file: KUBECTL_FILE,
+        kubectl_file: INSPECT_RUN_FOR_KUBECTL,
     },
 ];
 

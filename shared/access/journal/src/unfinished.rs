@@ -68,13 +68,3 @@ fn was_abandoned(run: &Run, observation: &Observation) -> bool {
         && has_locked
         && hosts.all(|host| host.is_some_and(|it| it.recovery_run.as_ref() != Some(&run.run)))
 }
-
-/// Returns the run of a lock, if this machine's journal shows that the process which took the lock has ended.
-pub fn ended_run_of(
-    holder: &member_manager::view::LockHolder,
-    runs_dir: &std::path::Path,
-) -> Option<Run> {
-    let mut runs = load_runs(runs_dir).ok()?.into_iter();
-    let run = runs.find(|run| run.run == holder.run && run.tokens.contains(&holder.token))?;
-    (!is_in_use(runs_dir, &run.run).ok()?).then_some(run)
-}

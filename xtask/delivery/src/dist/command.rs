@@ -54,7 +54,7 @@ impl Dist {
             let platform = Platform::of(&target)?;
             let programs = match &self.from {
                 Some(folder) => folder.clone(),
-                None => build::build(&root, &target, &root.join("target/dist-build"))?,
+                None => build::build(&root, &target, "dist", &root.join("target/dist-build"))?,
             };
             check::binaries(&programs, &platform, printer)?;
             let archives = pack(&root, &programs, &platform, &out, |package| {
@@ -93,11 +93,11 @@ pub fn pack_for_krew(programs: &Path, out: &Path) -> Result<Vec<(PathBuf, PathBu
 }
 
 fn root() -> Result<PathBuf, ShownError> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = crate::repository();
     root.canonicalize().map_err(|error| unusable(&root, error))
 }
 
-pub(super) fn unusable(path: &Path, error: std::io::Error) -> ShownError {
+pub(crate) fn unusable(path: &Path, error: std::io::Error) -> ShownError {
     ShownError::failed(format!("\"{}\" cannot be read or written", path.display())).caused_by(error)
 }
 
@@ -170,7 +170,7 @@ fn same_again(
     if elsewhere.exists() {
         fs::remove_dir_all(&elsewhere).map_err(|error| unusable(&elsewhere, error))?;
     }
-    let programs = build::build(root, target, &elsewhere.join("build"))?;
+    let programs = build::build(root, target, "dist", &elsewhere.join("build"))?;
     for again in pack(root, &programs, platform, &elsewhere, |package| {
         notices::collect(root, package, target)
     })? {

@@ -18,3 +18,4 @@ mod sbom;
 
 pub use build::{build, host};
 pub use command::Dist;
+pub(crate) use command::unusable;

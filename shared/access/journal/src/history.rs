@@ -2,14 +2,16 @@
 
 //! Reconstructs the state of runs from the events in their journals.
 
+use base::stamp::stamp;
+use cli::system::{machine_name, user_name};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use base::error::ShownError;
-use diagnosis::view::ClusterView;
+use diagnosis::view::{ClusterView, Target};
 use jiff::Timestamp;
-use model::{MemberId, Observation};
+use model::{ClusterId, MemberId, Observation};
 use serde::Serialize;
 
 use super::directory::{JOURNAL_FILE, JournalError, io_error, read_json};
@@ -92,11 +94,41 @@ pub fn parse(text: &str) -> Vec<Entry> {
 }
 
 impl Run {
+    /// Creates a run that has no journal yet. `subject_name` is what the user called the thing to change.
+    pub fn new(operation: Kind, subject_name: &str) -> Self {
+        let is_safe_in_path = |c: char| c.is_ascii_alphanumeric() || c == '-' || c == '.';
+        let safe_name = subject_name.replace(|c: char| !is_safe_in_path(c), "_");
+        let safe_name: String = safe_name.chars().take(64).collect();
+        let stamp = stamp(Timestamp::now());
+        Self {
+            run: format!("{stamp}-{safe_name}-{}", std::process::id()),
+            operation,
+            member: Self::ALL_MEMBERS.to_owned(),
+            named: subject_name.to_owned(),
+            who: format!("{}@{}", user_name(), machine_name()),
+            stamp,
+            ..Self::default()
+        }
+    }
+
+    /// Describes another machine's run from its id, `STAMP-NAME-PID`. Only a recovery's id shows the
+    /// operation, so any other run counts as a replacement.
+    pub fn from_id(id: &str) -> Self {
+        let (_stamp, name_and_pid) = id.split_once('-').unwrap_or_default();
+        let (name, _pid) = name_and_pid.rsplit_once('-').unwrap_or_default();
+        Self {
+            run: id.to_owned(),
+            named: name.to_owned(),
+            operation: base::stamp::of_recovery(id).map_or(Kind::Replace, |_| Kind::Recover),
+            ..Self::default()
+        }
+    }
+
     /// The `member` of a run that concerns the whole cluster.
     pub const ALL_MEMBERS: &str = "(all)";
 
     /// Reads a run. Returns `None` if the journal cannot be read, or has no `Begun` event.
-    pub(crate) fn load(directory: &Path) -> Option<Self> {
+    pub fn load(directory: &Path) -> Option<Self> {
         let text = fs::read(directory.join(JOURNAL_FILE)).ok()?;
         let mut run = Self {
             folder: directory.to_owned(),
@@ -108,7 +140,7 @@ impl Run {
         run.begun_at.is_some().then_some(run)
     }
 
-    pub(crate) fn apply(&mut self, entry: &Entry) {
+    pub fn apply(&mut self, entry: &Entry) {
         self.last_at = Some(entry.at);
         match entry.event.clone() {
             Event::Begun {
@@ -210,6 +242,17 @@ impl Run {
         self.recovery_step = self.step.filter(|_| self.operation == Kind::Recover);
         self.furthest = self.furthest.max(self.step);
         self.begun.push((step, member));
+    }
+
+    /// Whether the run concerns this member, which the user called `name`. Other clusters may have a
+    /// member of the same name.
+    pub fn concerns(&self, target: &Target, name: &str, cluster: Option<ClusterId>) -> bool {
+        let has_same_name = match target.name.as_str() {
+            // A removed member may have left no name, so use the one that the user typed.
+            "" => self.is_unfinished_with_name(name),
+            member => self.member == member,
+        };
+        has_same_name && cluster.is_some_and(|id| id.to_string() == self.cluster)
     }
 
     /// Whether the run is unfinished, and `name` is its id or a name of its member.

@@ -40,7 +40,7 @@ pub fn collect(root: &Path, package: &Package, target: &str) -> Result<Vec<Entry
     // Offline, the result depends only on the lock file.
     stdout(cargo().current_dir(root).args(["fetch", "--locked"]))?;
     let sysroot = PathBuf::from(stdout(Command::new("rustc").arg("--print=sysroot"))?.trim());
-    let read = |path: &Path| fs::read(path).map_err(lab::LabError::file("read", path));
+    let read = |path: &Path| fs::read(path).map_err(|error| super::unusable(path, error));
     let mut files = vec![
         ("crates.txt", stdout(&mut about)?.into_bytes()),
         (

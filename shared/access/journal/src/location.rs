@@ -33,7 +33,7 @@ pub(super) fn roaming_directory(runs_dir: &Path) -> Option<PathBuf> {
 }
 
 /// The directory that holds `run`, or that will hold it if it is new.
-pub(crate) fn directory_with(runs_dir: &Path, run: &str) -> PathBuf {
+pub fn directory_with(runs_dir: &Path, run: &str) -> PathBuf {
     let roaming =
         roaming_directory(runs_dir).filter(|it| it.join(run).join(super::JOURNAL_FILE).exists());
     roaming.unwrap_or_else(|| runs_dir.to_owned())

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use std::path::Path;
 use std::process::ExitCode;
 
+use crate::helper_build::is_installed;
 use base::error::ShownError;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 use cli::output::Printer;
-use lab::helper_build::is_installed;
 
 use crate::dist::{package, platform};
 
@@ -59,7 +58,7 @@ fn check(triple: &str) -> Result<bool, ShownError> {
     let key = triple.replace('-', "_");
     let mut command = crate::cargo::cargo();
     command
-        .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(".."))
+        .current_dir(crate::repository())
         .args(["check", "--quiet", "--locked", "--target", triple])
         .env(format!("CC_{key}"), "true")
         .env(format!("AR_{key}"), "true");

@@ -24,7 +24,7 @@ pub fn write(root: &Path, target: &str, folder: &Path, version: &str) -> Result<
         let path = folder.join(format!("{}_{version}_{label}.cdx.json", package.krate));
         let bill = bill(&crates(root, package, target)?, package, version, &compiler);
         let text = format!("{bill:#}\n");
-        fs::write(&path, text).map_err(lab::LabError::file("write", &path))?;
+        fs::write(&path, text).map_err(|error| super::unusable(&path, error))?;
     }
     Ok(())
 }

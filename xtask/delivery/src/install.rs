@@ -10,9 +10,8 @@ use std::process::{Command, ExitCode};
 use base::error::ShownError;
 use clap::Args;
 use cli::completion::{Shell, link_helper, script};
-use cli::invocation::PLUGINS;
+use cli::invocation::{INSPECT_RUN, PLUGINS};
 use cli::output::Printer;
-use docker_inspect_run::NAMES as INSPECT_RUN;
 
 use crate::dist::{self, krew::Krew};
 
@@ -48,7 +47,7 @@ impl Install {
             None => build(printer)?,
         };
         if let Some(krew) = krew {
-            krew.install(&programs, &root().join("target/krew"), printer)?;
+            krew.install(&programs, &crate::repository().join("target/krew"), printer)?;
             return Ok(ExitCode::SUCCESS);
         }
         let bin = prefix.join("bin");
@@ -104,10 +103,6 @@ fn unusable(path: &Path, error: io::Error) -> ShownError {
     shown
 }
 
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
-
 fn default_prefix() -> Result<PathBuf, ShownError> {
     let is_root = Command::new("id")
         .arg("-u")
@@ -126,7 +121,12 @@ fn default_prefix() -> Result<PathBuf, ShownError> {
 fn build(printer: Printer) -> Result<PathBuf, ShownError> {
     crate::helper_targets::add_missing(printer);
     printer.note("building the release binaries; this takes a few minutes");
-    dist::build(&root(), &dist::host()?, &root().join("target"))
+    dist::build(
+        &crate::repository(),
+        &dist::host()?,
+        "release",
+        &crate::repository().join("target"),
+    )
 }
 
 /// Writes beside and renames: a program that runs is never half a file.
@@ -152,7 +152,7 @@ fn place(path: &Path, content: &[u8], mode: u32) -> Result<(), ShownError> {
 
 fn copy_program(from: &Path, bin: &Path, name: &str, printer: Printer) -> Result<(), ShownError> {
     let source = from.join(name);
-    let content = fs::read(&source).map_err(lab::LabError::file("read", &source))?;
+    let content = fs::read(&source).map_err(|error| crate::dist::unusable(&source, error))?;
     let path = bin.join(name);
     place(&path, &content, 0o755)?;
     printer.data(&path.display().to_string());
@@ -184,7 +184,7 @@ fn completions(prefix: &Path, program: &str) -> Result<(), ShownError> {
 }
 
 fn manual_pages(prefix: &Path, printer: Printer) -> Result<(), ShownError> {
-    let from = root().join("docs/man");
+    let from = crate::repository().join("docs/man");
     let to = prefix.join("share/man/man1");
     let entries = fs::read_dir(&from).map_err(|error| unusable(&from, error))?;
     for entry in entries.flatten() {
