@@ -4,6 +4,7 @@
 
 mod access_flags;
 mod contents;
+pub mod definition;
 mod distribution;
 mod etcd_config;
 mod host;
@@ -27,6 +28,7 @@ mod version;
 
 pub use access_flags::{kubectl_with, translate_flags};
 pub use contents::Contents;
+pub use definition::{DataDirectories, Definition, Mount, Paths, Storage, Unmapped};
 pub use distribution::Distribution;
 pub use etcd_config::EtcdConfig;
 pub use host::{

@@ -154,6 +154,16 @@ pub enum DataHome {
     Container,
 }
 
+impl From<Result<String, crate::Unmapped>> for DataHome {
+    fn from(on_node: Result<String, crate::Unmapped>) -> Self {
+        match on_node {
+            Ok(path) => Self::Node(path),
+            Err(crate::Unmapped::NotOnNode(_)) => Self::Container,
+            Err(crate::Unmapped::Unknown { .. }) => Self::Unknown,
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OtherData {
     pub path: String,

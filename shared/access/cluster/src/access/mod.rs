@@ -21,9 +21,10 @@ pub use settings::{
     kube_options, prompt_for_password, settings, settings_for_change, targets_kube_context,
 };
 pub use source::docker::container::{config_from_file, process_from_inspect};
+pub use source::docker::definition::{container_paths, mount_request};
 pub use source::docker::targets as engine_targets;
 pub use source::machine::logs::{PodLog, file_tail, pod_logs};
 pub use source::machine::{RunningServer, kubelet_break, read_storage, running_servers};
 pub(crate) use source::machine::{
-    attach_open_storage, attach_storage, data_location, leader_has_entry,
+    attach_open_storage, attach_storage, leader_has_entry, read_definition,
 };

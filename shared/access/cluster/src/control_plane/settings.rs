@@ -2,6 +2,7 @@
 
 //! Reads the settings with which the API servers would use a backup. Keys stay in memory.
 
+use model::{Mount, Paths, Storage};
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
@@ -169,8 +170,7 @@ struct Launch {
     definition: String,
     words: Vec<String>,
     version: Option<String>,
-    /// Each path that it sees, with the node's path.
-    mounts: Vec<(String, String)>,
+    paths: Paths,
 }
 
 impl Launch {
@@ -191,32 +191,25 @@ impl Launch {
             definition: format!("the command line of {program}"),
             words: machine.process_strings(pid, "cmdline").await,
             version: None,
-            mounts: vec![(String::new(), format!("/proc/{pid}/root"))],
+            paths: Paths::Mounted(vec![Mount::new(
+                "/",
+                "",
+                Storage::Bind(format!("/proc/{pid}/root")),
+            )]),
         })
         .filter(|it| !it.words.is_empty())
     }
 
     fn from_manifest(path: &str, text: &str, program: &str) -> Option<Self> {
-        let spec = kubernetes::pod_from_yaml(text)?.spec?;
-        let container = spec.containers.into_iter().find(|it| it.name == program)?;
-        let mut mounts = Vec::new();
-        for mount in container.volume_mounts.into_iter().flatten() {
-            let volume = spec
-                .volumes
-                .iter()
-                .flatten()
-                .find(|it| it.name == mount.name);
-            if let Some(host) = volume.and_then(|it| it.host_path.as_ref()) {
-                let below = mount
-                    .sub_path
-                    .map(|it| format!("/{it}"))
-                    .unwrap_or_default();
-                mounts.push((
-                    mount.mount_path.trim_end_matches('/').to_owned(),
-                    format!("{}{below}", host.path.trim_end_matches('/')),
-                ));
-            }
-        }
+        let pod = kubernetes::pod_from_yaml(text)?;
+        let container = pod
+            .spec
+            .as_ref()?
+            .containers
+            .iter()
+            .find(|it| it.name == program)?
+            .clone();
+        let paths = kubernetes::model::container_paths(&pod, &container);
         Some(Self {
             definition: path.to_owned(),
             words: container
@@ -230,7 +223,7 @@ impl Launch {
                 .as_deref()
                 .and_then(Profile::image_version)
                 .map(str::to_owned),
-            mounts,
+            paths,
         })
     }
 
@@ -266,19 +259,10 @@ impl Launch {
         })
     }
 
-    fn node_path(&self, path: &str) -> Option<String> {
-        let covering = self
-            .mounts
-            .iter()
-            .filter(|(seen, _)| path == seen || path.starts_with(&format!("{seen}/")));
-        let (seen, on_node) = covering.max_by_key(|it| it.0.len())?;
-        Some(format!("{on_node}{}", &path[seen.len()..]))
-    }
-
     async fn settings(&self, machine: &dyn Machine, node: &str) -> ApiServer {
-        let read = async |path: &str| match self.node_path(path) {
-            Some(path) => machine.read_text(&path).await.unwrap_or_default(),
-            None => String::new(),
+        let read = async |path: &str| match self.paths.on_node(path) {
+            Ok(path) => machine.read_text(&path).await.unwrap_or_default(),
+            Err(_) => String::new(),
         };
         // The flag is repeated during a rotation of the key.
         let mut token_key_ids = Vec::new();
@@ -320,7 +304,7 @@ impl Launch {
         let Some(seen) = self.flag("encryption-provider-config") else {
             return Encryption::Off;
         };
-        let Some(on_node) = self.node_path(&seen) else {
+        let Ok(on_node) = self.paths.on_node(&seen) else {
             return Encryption::Invalid {
                 path: self.definition.clone(),
                 reason: format!("no hostPath volume provides {seen}"),

@@ -10,7 +10,7 @@ use kube_objects::remains::{Remains, Search};
 use model::{MemberObservation, Observation};
 
 use super::StoredData;
-use crate::access::{Settings, data_location};
+use crate::access::{Settings, read_definition};
 
 #[derive(Default)]
 pub struct MemberRemains {
@@ -114,6 +114,7 @@ pub(super) async fn member_files(
     let process = member.process.as_ref()?;
     let machine = settings.nodes.machine(&process.seen_on)?;
     let installation = settings.nodes.installation(&process.seen_on);
-    let location = data_location(&machine, installation.as_ref(), process).await?;
+    let definition = read_definition(&machine, installation.as_ref(), process).await?;
+    let location = definition.data_on_node().ok()?.location();
     Some(StoredData::new(name, Some(machine), location))
 }

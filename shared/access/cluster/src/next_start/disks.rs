@@ -10,12 +10,12 @@ use model::{Break, Place, Setting, StartFault};
 
 use super::boot::{enablement, starts_at_boot};
 use super::examination::Examination;
-use super::files::Directories;
 use super::fstab::{Entry, Source, find_source, read_fstab};
 use super::transient::unstable_device;
 use crate::access::source::machine::start::evidence::{ScriptError, script_lines};
 use crate::access::source::machine::start::kernel::KernelLog;
 use crate::access::source::machine::start::mounts::{RESOLVE, unescape};
+use model::DataDirectories;
 
 const ACTIVE: &str = "/proc/self/mounts";
 /// The boot loader, the initial file system or a container manager mounts these.
@@ -53,7 +53,7 @@ struct ActiveMount {
 
 impl Examination<'_> {
     /// `directories` are on the node.
-    pub async fn check_mounts(&mut self, machine: &dyn Machine, directories: &Directories) {
+    pub async fn check_mounts(&mut self, machine: &dyn Machine, directories: &DataDirectories) {
         if !self.includes_boot() {
             return;
         }
@@ -70,9 +70,9 @@ impl Examination<'_> {
     async fn check_disks(
         &mut self,
         machine: &dyn Machine,
-        directories: &Directories,
+        directories: &DataDirectories,
     ) -> Result<(), ScriptError> {
-        let paths = [directories.snap(), directories.log.clone()];
+        let paths = [directories.snap(), directories.log().clone()];
         let paths = paths.each_ref().map(String::as_str);
         let (entries, units, real, active) = tokio::join!(
             read_fstab(machine),

@@ -12,10 +12,10 @@ use serde_json::Value;
 
 use super::account::{Lookup, look_up};
 use super::examination::Examination;
-use super::files::Directories;
 use super::launch::Launch;
 use crate::access::Installation;
-use crate::access::nodes::mounts::{host_path, mounts};
+use crate::access::container_paths;
+use model::DataDirectories;
 
 impl Examination<'_> {
     pub async fn of_container(
@@ -104,9 +104,8 @@ impl Examination<'_> {
         if container["HostConfig"]["NetworkMode"] == "host" {
             self.check_addresses(&*machine, &process.config).await;
         }
-        if let Some(directories) =
-            Directories::of(&process.config, |path| host_path(&mounts(container), path))
-        {
+        let paths = container_paths(container);
+        if let Ok(directories) = DataDirectories::of(&process.config, |path| paths.on_node(path)) {
             self.check_mounts(&*machine, &directories).await;
         }
     }
@@ -157,10 +156,9 @@ impl Examination<'_> {
             },
             None => self.skip(Part::Settings, "a script starts etcd"),
         }
-        let is_mounted = |path: &String| host_path(&mounts(container), path).is_some();
-        let Some(directories) = Directories::of(&process.config, |path| {
-            Some(locate(path)).filter(is_mounted)
-        }) else {
+        let paths = container_paths(container);
+        let if_mounted = |path: &str| paths.on_node(&locate(path)).map(|_| locate(path));
+        let Ok(directories) = DataDirectories::of(&process.config, if_mounted) else {
             return self.skip(Part::Files, "they are not on a volume");
         };
         // The helper's own mounts are read-only.

@@ -8,7 +8,7 @@ use machine::systemd::Unit;
 use model::{Break, EtcdConfig, StartFault};
 
 use super::examination::Examination;
-use super::files::Directories;
+use model::DataDirectories;
 
 /// Prints a file in `$2` or `$3` that the owner of the state directory `$1` could not write.
 const FOREIGN_FILE: &str = include_str!("dynamic_user_foreign_file.sh");
@@ -33,10 +33,10 @@ impl Examination<'_> {
         &mut self,
         machine: &dyn Machine,
         unit: &Unit,
-        directories: &Directories,
+        directories: &DataDirectories,
     ) -> Option<Break> {
         let [Some(data), Some(_)] =
-            [&directories.data, &directories.log].map(|path| unit.private_path(path))
+            [&directories.data, &directories.log()].map(|path| unit.private_path(path))
         else {
             let reason = "its data is outside the StateDirectory= of its dynamic user";
             self.skip(Part::Permissions, reason);
@@ -45,7 +45,11 @@ impl Examination<'_> {
         if self.gets_new_data() {
             return None;
         }
-        let (state, snap, log) = (&data.state_directory, directories.snap(), &directories.log);
+        let (state, snap, log) = (
+            &data.state_directory,
+            directories.snap(),
+            &directories.log(),
+        );
         let command = ["sh", "-c", FOREIGN_FILE, "sh", state, &snap, log];
         let output = machine.run(&command).await.ok();
         let Some(output) = output.filter(|output| output.code == Some(0)) else {

@@ -10,7 +10,7 @@ use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError, PinnedTransaction};
 use etcd_files::StartCheck;
 use machine::Machine;
 use machine::requests::{Account, Request};
-use model::{Break, EtcdConfig, StartFault};
+use model::{Break, DataDirectories, StartFault};
 
 use super::Horizon;
 use super::examination::Examination;
@@ -18,42 +18,20 @@ use super::examination::Examination;
 /// Enough for the largest database on a slow disk. The member cannot defragment meanwhile.
 const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The directories of the next start, on the machine that reads them.
-pub(super) struct Directories {
-    pub data: String,
-    pub log: String,
-}
-
-impl Directories {
-    /// `locate` converts a path of etcd, or returns `None` if the machine does not have it.
-    pub fn of(config: &EtcdConfig, locate: impl Fn(&str) -> Option<String>) -> Option<Self> {
-        let data = locate(&config.data_dir())?;
-        let log = match config.get("wal-dir").filter(|it| !it.is_empty()) {
-            Some(path) => locate(path)?,
-            None => format!("{data}/member/wal"),
-        };
-        (data.starts_with('/') && log.starts_with('/')).then_some(Self { data, log })
-    }
-
-    pub fn snap(&self) -> String {
-        format!("{}/member/snap", self.data)
-    }
-}
-
 impl Examination<'_> {
     /// Returns the first file or directory that `user` cannot write, as a fault.
     pub async fn unwritable(
         &mut self,
         machine: &dyn Machine,
         user: Option<Account>,
-        directories: &Directories,
+        directories: &DataDirectories,
     ) -> Option<Break> {
         let mut paths = vec![directories.data.clone()];
         if !self.gets_new_data() {
             paths.extend([
                 format!("{}/member", directories.data),
                 directories.snap(),
-                directories.log.clone(),
+                directories.log().clone(),
             ]);
         }
         let who = user
@@ -76,7 +54,7 @@ impl Examination<'_> {
         ))
     }
 
-    pub async fn check_files(&mut self, machine: &dyn Machine, directories: &Directories) {
+    pub async fn check_files(&mut self, machine: &dyn Machine, directories: &DataDirectories) {
         if self.gets_new_data() {
             return;
         }
@@ -136,12 +114,12 @@ impl Examination<'_> {
     async fn read_files(
         &self,
         machine: &dyn Machine,
-        directories: &Directories,
+        directories: &DataDirectories,
     ) -> Result<StartCheck, String> {
         let pin = self.pin().await;
         let request = Request::Files {
             data_dir: directories.data.clone(),
-            wal_dir: directories.log.clone(),
+            wal_dir: directories.log().clone(),
             pinned: pin.as_ref().ok().map(|it| it.meta_page.clone()),
             reads_v2: self.horizon == Horizon::Upgrade,
         };

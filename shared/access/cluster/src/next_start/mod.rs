@@ -114,7 +114,7 @@ impl Examination<'_> {
         };
         match (installation.distribution, &installation.unit) {
             (Some(Distribution::Kubeadm), _) => {
-                Box::pin(self.of_static_pod(&machine, &installation, process)).await
+                Box::pin(self.of_static_pod(&machine, &installation)).await
             }
             (Some(owner @ (Distribution::K3s | Distribution::Rke2)), Some(unit)) => {
                 Box::pin(self.of_server(&*machine, &installation, (owner, unit), process)).await
@@ -175,12 +175,14 @@ impl Examination<'_> {
         // Another kind of pod has paths of its own.
         let is_on_node = process.kind == ProcessKind::LocalProcess
             || installation.distribution == Some(Distribution::Rke2);
-        match files::Directories::of(&process.config, |path| is_on_node.then(|| path.to_owned())) {
-            Some(directories) => {
+        match model::DataDirectories::of(&process.config, |path| {
+            model::Paths::SameAsNode.on_node(path)
+        }) {
+            Ok(directories) if is_on_node => {
                 self.check_mounts(machine, &directories).await;
                 self.check_files(machine, &directories).await;
             }
-            None => self.skip(Part::Files, "its data directory was not found on the node"),
+            _ => self.skip(Part::Files, "its data directory was not found on the node"),
         }
     }
 }

@@ -13,10 +13,10 @@ use model::{Break, ProcessObservation, StartFault};
 
 use super::docker::find_etcd;
 use super::examination::Examination;
-use super::files::Directories;
 use super::launch::Launch;
 use super::static_pod::command_of;
 use crate::access::kube_options;
+use model::DataDirectories;
 
 /// An operation has just made the same trial when it opened the pod.
 const MAX_TRIAL_AGE: Duration = Duration::from_secs(60);
@@ -95,7 +95,7 @@ impl Examination<'_> {
             .await?;
 
         let place = |etcd: &EtcdPod| {
-            etcd.locate(&etcd.process.config.data_dir())
+            model::Mount::holding(&etcd.mounts, &etcd.process.config.data_dir())
                 .map(|(mount, rest)| (mount.volume.name.clone(), rest))
         };
         if place(&next) != place(&state.etcd) {
@@ -108,16 +108,18 @@ impl Examination<'_> {
         }
         self.check_container(&*machine, &state, &next, has_same_settings)
             .await;
-        match Directories::of(&state.etcd.process.config, |path| {
-            state.etcd.locate(path).map(|_| state.path_for_helper(path))
+        match DataDirectories::of(&state.etcd.process.config, |path| {
+            model::Mount::holding(&state.etcd.mounts, path)
+                .map(|_| state.path_for_helper(path))
+                .ok_or(())
         }) {
-            Some(directories) => {
+            Ok(directories) => {
                 let found = self.unwritable(&*machine, None, &directories).await;
                 // The kubelet gives the volume to a pod's fsGroup when it mounts it.
                 self.report(found.map(Break::indirectly));
                 self.check_files(&*machine, &directories).await;
             }
-            None => self.skip(Part::Files, "they are not on a volume"),
+            Err(()) => self.skip(Part::Files, "they are not on a volume"),
         }
         Ok(())
     }
@@ -132,7 +134,7 @@ impl Examination<'_> {
         let volumes = |etcd: &EtcdPod| {
             Vec::from_iter(etcd.mounts.iter().map(|it| {
                 (
-                    it.path.clone(),
+                    it.target.clone(),
                     it.volume.secret.clone().map(|it| it.secret_name),
                     it.volume.config_map.clone().map(|it| it.name),
                 )
@@ -181,7 +183,7 @@ impl Examination<'_> {
         };
         match Launch::read(machine, (program, arguments, environment), locate).await {
             Ok(mut launch) => {
-                launch.spare_directory = state.etcd.data_mount().map(|it| locate(&it.path));
+                launch.spare_directory = state.etcd.data_mount().map(|it| locate(&it.target));
                 self.check_launch(machine, &launch).await;
             }
             Err(reason) => self.report([Break::new(

@@ -10,21 +10,12 @@ use model::{Break, ProcessObservation, Setting, StartFault};
 use super::account::{Lookup, of_unit};
 use super::dynamic_user::has_private_files;
 use super::examination::Examination;
-use super::files::Directories;
 use super::launch::Launch;
 use super::transient::runtime_unit_file;
 use crate::access::Installation;
 use crate::access::source::machine::start::evidence::Files;
 use crate::access::source::machine::start::service::{current_fault, needed_paths};
-
-/// With these, etcd sees other files than the node does.
-const OWN_PATHS: [&str; 5] = [
-    "RootDirectory",
-    "RootImage",
-    "BindPaths",
-    "BindReadOnlyPaths",
-    "TemporaryFileSystem",
-];
+use model::DataDirectories;
 
 impl Examination<'_> {
     pub async fn of_service(
@@ -44,18 +35,13 @@ impl Examination<'_> {
                 )
                 .await;
         };
-        let own_paths = OWN_PATHS
-            .into_iter()
-            .find(|it| !matches!(unit.get(it), "" | "no"));
-        let service = match (EtcdService::load(machine, &unit).await, own_paths) {
-            (Ok(service), None) => service,
-            (_, Some(property)) => {
-                return self.skip(
-                    Part::Everything,
-                    format!("{property}= gives it other paths than its node has"),
-                );
-            }
-            (Err(error), _) => {
+        let directories = ["data-dir", "wal-dir"].map(|it| process.config.get(it));
+        if let Err(error) = unit.check_paths(directories.into_iter().flatten()) {
+            return self.skip(Part::Everything, error.to_string());
+        }
+        let service = match EtcdService::load(machine, &unit).await {
+            Ok(service) => service,
+            Err(error) => {
                 let reason = error.to_string();
                 if reason.ends_with("is not a YAML mapping") {
                     self.report([Break::new(StartFault::SettingsRejected, "node", &reason)]);
@@ -110,7 +96,9 @@ impl Examination<'_> {
         self.check_addresses(machine, &service.config).await;
 
         // The plain check reports a change of directory. The files that matter are those that etcd runs on.
-        let Some(directories) = Directories::of(&process.config, |path| Some(locate(path))) else {
+        let Ok(directories) = DataDirectories::of(&process.config, |path| {
+            model::Paths::SameAsNode.on_node(&locate(path))
+        }) else {
             return self.skip(Part::Files, "its data directory is unknown");
         };
         // systemd gives a StateDirectory to the user, and a command that runs before etcd may do the same.

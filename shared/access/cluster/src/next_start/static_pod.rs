@@ -5,27 +5,21 @@
 use std::sync::Arc;
 
 use diagnosis::preflight::Part;
-use kubernetes::model::Launcher;
+use kubernetes::model::{Launcher, pod_definition};
 use kubernetes::{EtcdPod, etcd_pod, pod_from_yaml};
 use machine::Machine;
-use model::{Break, ProcessObservation, StartFault};
+use model::{Break, StartFault};
 
 use super::account::{Lookup, look_up};
 use super::examination::Examination;
-use super::files::Directories;
 use super::launch::Launch;
-use crate::access::source::machine::ProcessContext;
 use crate::access::source::machine::start::evidence::Files;
 use crate::access::source::machine::start::static_pod::unreadable_manifest;
 use crate::access::{Installation, running_servers};
+use model::{Paths, Unmapped};
 
 impl Examination<'_> {
-    pub async fn of_static_pod(
-        &mut self,
-        node: &Arc<dyn Machine>,
-        installation: &Installation,
-        process: &ProcessObservation,
-    ) {
+    pub async fn of_static_pod(&mut self, node: &Arc<dyn Machine>, installation: &Installation) {
         let (machine, path) = (node.as_ref(), installation.file.as_str());
         Box::pin(self.check_kubelet(machine)).await;
         Box::pin(self.check_runtime(machine)).await;
@@ -35,16 +29,10 @@ impl Examination<'_> {
         }
         let manifest = Files::read(machine, &[path]).await;
         let text = manifest.0.first().map_or("", |(_, text)| text);
-        let (pod, as_pod) = (
-            pod_from_yaml(text),
-            ProcessObservation {
-                kind: model::ProcessKind::Pod,
-                ..process.clone()
-            },
-        );
-        let (Some(etcd), Some(context)) = (
+        let pod = pod_from_yaml(text);
+        let (Some(etcd), Some(definition)) = (
             pod.as_ref().and_then(etcd_pod),
-            ProcessContext::read(node, Some(installation), &as_pod).await,
+            pod.as_ref().and_then(pod_definition),
         ) else {
             self.report(unreadable_manifest(path, text));
             return self.skip(Part::Everything, "its manifest cannot be read");
@@ -84,12 +72,18 @@ impl Examination<'_> {
                 self.report([found.at(manifest.setting("hostPath", "path", &source.path))]);
             }
         }
-        let user = match look_up(machine, context.user.as_deref().unwrap_or_default(), "", "").await
+        let user = match look_up(
+            machine,
+            definition.user.as_deref().unwrap_or_default(),
+            "",
+            "",
+        )
+        .await
         {
             Lookup::Found(user) => user,
             _ => None,
         };
-        match Box::pin(launch_of(machine, &etcd, &context, path)).await {
+        match Box::pin(launch_of(machine, &etcd, &definition.paths, path)).await {
             Ok(mut launch) => {
                 launch.user.clone_from(&user);
                 self.check_launch(machine, &launch).await;
@@ -97,11 +91,13 @@ impl Examination<'_> {
             Err(reason) => self.skip(Part::Settings, reason),
         }
         self.check_addresses(machine, &etcd.process.config).await;
-        let Some(directories) =
-            Directories::of(&etcd.process.config, |path| context.host_path(path))
-        else {
-            let message = "no hostPath volume holds its data directory";
-            return self.report([Break::new(StartFault::DataNotPersistent, path, message)]);
+        let directories = match definition.data_on_node() {
+            Ok(directories) => directories,
+            Err(Unmapped::NotOnNode(_)) => {
+                let message = "no hostPath volume holds its data directory";
+                return self.report([Break::new(StartFault::DataNotPersistent, path, message)]);
+            }
+            Err(unknown) => return self.skip(Part::Files, unknown.to_string()),
         };
         let found = self.unwritable(machine, user, &directories).await;
         self.report(found);
@@ -114,7 +110,7 @@ impl Examination<'_> {
 async fn launch_of<'a>(
     machine: &dyn Machine,
     etcd: &EtcdPod,
-    context: &'a ProcessContext,
+    paths: &'a Paths,
     manifest: &str,
 ) -> Result<Launch<'a>, String> {
     let mut servers = running_servers(machine).await.unwrap_or_default();
@@ -136,9 +132,9 @@ async fn launch_of<'a>(
     }
     let root = format!("/proc/{}/root", server.pid);
     let locate = move |path: &str| {
-        context
-            .host_path(path)
-            .unwrap_or_else(|| format!("{root}/{}", path.trim_start_matches('/')))
+        paths
+            .on_node(path)
+            .unwrap_or_else(|_| format!("{root}/{}", path.trim_start_matches('/')))
     };
     Launch::read(
         machine,

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::GrpcSummary;
 use crate::access::Settings;
-use crate::access::source::machine::{data_location, listed_member};
+use crate::access::source::machine::{listed_member, read_definition};
 use crate::data::{Effort, StoredData, compare_learner};
 
 /// A check does not wait longer for any of these facts. The operations read them again without a limit.
@@ -89,7 +89,8 @@ async fn files_of<'m>(
     let process = member.process.as_mut()?;
     let machine = settings.nodes.machine(&process.seen_on)?;
     let installation = settings.nodes.installation(&process.seen_on);
-    let location = data_location(&machine, installation.as_ref(), process).await?;
+    let definition = read_definition(&machine, installation.as_ref(), process).await?;
+    let location = definition.data_on_node().ok()?.location();
     let files = StoredData::new(&member.label, Some(machine), location);
     Some((files, process.host.as_mut()?))
 }

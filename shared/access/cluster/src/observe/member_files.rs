@@ -44,7 +44,10 @@ pub(super) async fn read_unresponsive(observation: &mut Observation, nodes: &Dis
                     .as_ref()
                     .is_some_and(|it| it.distribution == Some(Distribution::K3s))
                 {
-                    attach_storage(&machine, installation.as_ref(), process, TIMEOUT).await;
+                    let seen = process.clone();
+                    let definition =
+                        crate::access::read_definition(&machine, installation.as_ref(), &seen);
+                    attach_storage(&machine, definition, process, TIMEOUT).await;
                 } else {
                     // After a failure, the advice says that the files were not checked.
                     let _ = tokio::time::timeout(

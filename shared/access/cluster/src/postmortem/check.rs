@@ -13,7 +13,7 @@ use tokio::time::timeout;
 
 use super::{container, download};
 use crate::access::Settings;
-use crate::access::nodes::mounts::{host_path, mounts};
+use crate::access::container_paths;
 
 /// A report must not wait long for a failing disk. This is enough for several gigabytes on a sound one.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -101,7 +101,7 @@ async fn check_in_container(
         let container = engine.inspect_container(id).await;
         let container = container.map_err(|error| error.to_string())?;
         let mut directories = [data_dir].into_iter().chain(wal_dir);
-        if directories.any(|it| host_path(&mounts(&container), it).is_none()) {
+        if directories.any(|it| container_paths(&container).on_node(it).is_err()) {
             return Err("they are not in a volume".to_owned());
         }
         let name = names::unique_helper_name(&process.name);

@@ -9,10 +9,9 @@ use docker_client::{Engine, EngineOptions, Environment, resolve};
 use machine::Machine;
 use machine::container::{HelperSpec, Reach};
 use model::ProcessObservation;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use crate::access::Settings;
-use crate::access::nodes::mounts::mounts;
+use crate::access::{Settings, container_paths, mount_request};
 
 /// Starts a helper container that has the image of `container`, its mounts without write access, and no network.
 pub(crate) async fn start_reader(
@@ -21,15 +20,6 @@ pub(crate) async fn start_reader(
     container: &Value,
     name: &str,
 ) -> Result<Arc<dyn Machine>, String> {
-    let read_only = |mount: &Value| {
-        let source = if mount["Type"] == "volume" {
-            "Name"
-        } else {
-            "Source"
-        };
-        let is_stored = mount["Type"] == "volume" || mount["Type"] == "bind";
-        is_stored.then(|| json!({"Type": mount["Type"], "Source": mount[source], "Target": mount["Destination"], "ReadOnly": true}))
-    };
     let info = engine.info().await.map_err(|it| it.to_string())?;
     let spec = HelperSpec {
         engine,
@@ -39,7 +29,10 @@ pub(crate) async fn start_reader(
             .load_binary(info["Architecture"].as_str().unwrap_or_default())?,
         run_id: "reader",
         reach: Reach::Files(&Vec::from_iter(
-            mounts(container).into_iter().filter_map(read_only),
+            container_paths(container)
+                .mounts()
+                .iter()
+                .filter_map(|it| mount_request(it, /* is_read_only */ true)),
         )),
     };
     spec.start_agent(name, &["agent"])

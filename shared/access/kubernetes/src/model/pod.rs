@@ -12,8 +12,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use model::{EtcdConfig, PodFacts, ProcessKind, ProcessObservation, ProcessState, Termination};
 
 use super::command_line;
+use super::definition::{self, Mount};
 use super::references::{References, Source};
-use super::replica::{self, Launcher, Mount};
+use super::replica::{self, Launcher};
 use crate::pods::ContainerRef;
 
 /// The annotation that the kubelet puts on the mirror of a static pod.
@@ -162,7 +163,7 @@ pub(crate) fn etcd_pod_with_container(
 ) -> Option<EtcdPod> {
     let spec = pod.spec.as_ref()?;
     let mut environment = command_line::environment(pod, container, references);
-    let mounts = replica::mounts(pod, container, &environment);
+    let mounts = definition::mounts(pod, container, &environment);
     if let Some(name) = spec
         .hostname
         .as_ref()

@@ -1,15 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Interprets a pod of a StatefulSet: its mounts, what starts etcd, and what an operation has done to it.
-
-use std::collections::BTreeMap;
+//! Interprets a pod of a StatefulSet: what starts etcd, and what an operation has done to it.
 
 use jiff::SignedDuration;
-use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod, Volume};
+use k8s_openapi::api::core::v1::{Container, ContainerStatus, Pod};
 use model::{PodControl, ProcessState, ReplicaFacts};
 
-use super::EtcdPod;
-use super::command_line::{Expander, expand_variables};
+use super::{EtcdPod, Mount};
 
 /// Makes an image name invalid. The kubelet then stops the container, keeps the pod, and pulls nothing.
 pub(crate) const STOPPED_SUFFIX: &str = "#stopped-by-kubectl-etcd";
@@ -32,13 +29,6 @@ pub enum Launcher {
     Bitnami,
     /// Another program, with its arguments.
     Script(String),
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub struct Mount {
-    pub path: String,
-    pub sub_path: Option<String>,
-    pub volume: Volume,
 }
 
 impl Launcher {
@@ -82,40 +72,6 @@ impl Launcher {
     }
 }
 
-pub(super) fn mounts(
-    pod: &Pod,
-    container: &Container,
-    environment: &BTreeMap<String, String>,
-) -> Vec<Mount> {
-    let mounts = container
-        .volume_mounts
-        .iter()
-        .flatten()
-        .filter_map(|mount| {
-            let expanded = mount
-                .sub_path_expr
-                .as_ref()
-                .map(|it| expand_variables(it, environment, Expander::Kubelet));
-            Some(Mount {
-                path: mount.mount_path.trim_end_matches('/').to_owned(),
-                sub_path: mount
-                    .sub_path
-                    .clone()
-                    .or(expanded)
-                    .filter(|it| !it.is_empty()),
-                volume: pod
-                    .spec
-                    .as_ref()?
-                    .volumes
-                    .as_ref()?
-                    .iter()
-                    .find(|it| it.name == mount.name)?
-                    .clone(),
-            })
-        });
-    mounts.collect()
-}
-
 pub(crate) fn stateful_set_name(pod: &Pod) -> Option<&str> {
     let mut owners = pod.metadata.owner_references.iter().flatten();
     Some(
@@ -126,26 +82,8 @@ pub(crate) fn stateful_set_name(pod: &Pod) -> Option<&str> {
 }
 
 impl EtcdPod {
-    /// The mount that holds a path of the container, and the path within its volume.
-    pub fn locate(&self, path: &str) -> Option<(&Mount, String)> {
-        let holders = self.mounts.iter().filter_map(|it| {
-            Some((
-                it,
-                path.strip_prefix(&it.path)
-                    .filter(|rest| rest.is_empty() || rest.starts_with('/'))?,
-            ))
-        });
-        let (mount, rest) = holders.min_by_key(|(_, rest)| rest.len())?;
-        Some((
-            mount,
-            format!("{}{rest}", mount.sub_path.as_deref().unwrap_or_default())
-                .trim_matches('/')
-                .to_owned(),
-        ))
-    }
-
     pub fn data_mount(&self) -> Option<&Mount> {
-        Some(self.locate(self.process.config.get("data-dir")?)?.0)
+        Some(Mount::holding(&self.mounts, self.process.config.get("data-dir")?)?.0)
     }
 
     pub fn control(&self) -> PodControl {

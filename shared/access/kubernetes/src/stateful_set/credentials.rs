@@ -115,7 +115,7 @@ impl Reader<'_> {
     }
 
     async fn file(&mut self, pod: &EtcdPod, path: &str) -> Option<(String, String)> {
-        let (mount, path) = pod.locate(path)?;
+        let (mount, path) = model::Mount::holding(&pod.mounts, path)?;
         for (source, key) in Source::of_file(&mount.volume, &path) {
             self.load(&source).await;
             if let Some(text) = self.references.0.get(&source).and_then(|it| it.get(&key)) {

@@ -27,17 +27,17 @@ const AWAIT_HELPER: &str =
 
 /// An ephemeral container cannot use `subPath`, so such a volume is mounted whole at another path.
 fn root(mount: &Mount) -> String {
-    match mount.sub_path {
-        Some(_) => format!("/volumes/{}", mount.volume.name),
-        None => mount.path.clone(),
+    match mount.subpath.is_empty() {
+        true => mount.target.clone(),
+        false => format!("/volumes/{}", mount.volume.name),
     }
 }
 
 impl PodState {
     /// Converts a path of the etcd container to that of the ephemeral container.
     pub fn path_for_helper(&self, path: &str) -> String {
-        match self.etcd.locate(path) {
-            Some((mount, rest)) if mount.sub_path.is_some() => format!("{}/{rest}", root(mount)),
+        match Mount::holding(&self.etcd.mounts, path) {
+            Some((mount, rest)) if !mount.subpath.is_empty() => format!("{}/{rest}", root(mount)),
             _ => path.to_owned(),
         }
     }
@@ -51,7 +51,7 @@ impl PodState {
         let directory = self
             .etcd
             .data_mount()
-            .map(|it| self.path_for_helper(&it.path))
+            .map(|it| self.path_for_helper(&it.target))
             .unwrap_or_default();
         format!(
             "{directory}/.kubectl-etcd-helper-{:.8}",

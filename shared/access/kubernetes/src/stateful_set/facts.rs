@@ -173,7 +173,7 @@ fn has_bitnami_config_file(member: &EtcdPod) -> bool {
     // The chart mounts an empty directory there, because the root file system is read-only.
     let mut mounts = member.mounts.iter();
     let is_mounted =
-        mounts.any(|it| it.path.starts_with(DIRECTORY) && it.volume.empty_dir.is_none());
+        mounts.any(|it| it.target.starts_with(DIRECTORY) && it.volume.empty_dir.is_none());
     let mut names = member.environment.keys();
     member.launcher == Launcher::Bitnami
         && (is_mounted || names.any(|it| it.starts_with("ETCD_CFG_") || it == "ETCD_CONF_FILE"))
@@ -239,7 +239,7 @@ fn exclusion(pod: &Pod, member: &EtcdPod) -> Option<Exclusion> {
         return Some(Exclusion::RestoresItself(container));
     }
     let is_lasting = |path: &String| {
-        member.locate(path).is_some_and(|(it, _)| {
+        model::Mount::holding(&member.mounts, path).is_some_and(|(it, _)| {
             it.volume.persistent_volume_claim.is_some() || it.volume.host_path.is_some()
         })
     };

@@ -158,9 +158,7 @@ impl MemberPod {
         let config = &state.etcd.process.config;
         let mut stays_on_node = false;
         for path in config.urls("wal-dir").iter().chain([&config.data_dir()]) {
-            let claim = state
-                .etcd
-                .locate(path)
+            let claim = model::Mount::holding(&state.etcd.mounts, path)
                 .and_then(|(it, _)| it.volume.persistent_volume_claim.as_ref());
             let claim = claim.ok_or("a host path does not follow the pod to another node")?;
             let (claim, volume) = self.claim_and_volume(&claim.claim_name).await;

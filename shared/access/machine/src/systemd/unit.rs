@@ -135,6 +135,29 @@ impl Unit {
         self.values(property).next().unwrap_or_default()
     }
 
+    /// Fails if the service sees other files than the node does, in general or at one of `paths`.
+    pub fn check_paths<'a>(
+        &self,
+        paths: impl IntoIterator<Item = &'a str>,
+    ) -> Result<(), UnitError> {
+        let is_temporary = |path: &str| path.starts_with("/tmp/") || path.starts_with("/var/tmp/");
+        let private_tmp = paths.into_iter().any(is_temporary).then_some("PrivateTmp");
+        let sandboxes = [
+            "RootDirectory",
+            "RootImage",
+            "BindPaths",
+            "BindReadOnlyPaths",
+            "TemporaryFileSystem",
+        ];
+        for property in sandboxes.into_iter().chain(private_tmp) {
+            if !matches!(self.get(property), "" | "no") {
+                let problem = "gives the service paths that differ from the node's";
+                return Err(UnitError::new(format!("{property}="), problem));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the full name, such as `etcd.service`.
     pub fn name(&self) -> &str {
         self.get("Id")

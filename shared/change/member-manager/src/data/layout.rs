@@ -82,6 +82,19 @@ impl DataPaths {
         }
     }
 
+    /// The directories that a helper pod must mount.
+    pub fn directories(&self) -> Vec<String> {
+        let mut directories = vec![self.data_dir.clone()];
+        // Renaming a separate WAL directory needs its parent.
+        directories.extend(self.wal_parent());
+        let certificates = self.certificates.iter().map(|(_, path)| path);
+        let files = certificates.chain(&self.tls_files);
+        directories.extend(files.filter_map(|path| Some(path.rsplit_once('/')?.0.to_owned())));
+        directories.sort();
+        directories.dedup();
+        directories
+    }
+
     /// The directory that is set aside: `member/`, or in the nested layout its parent.
     pub fn member_dir(&self) -> String {
         self.in_data_dir(self.nested_in.unwrap_or("member"))

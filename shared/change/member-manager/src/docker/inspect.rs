@@ -10,11 +10,12 @@
 use base::error::Explain as _;
 use cluster::access::process_from_inspect;
 use jiff::Timestamp;
+use model::{Mount, Storage};
 use model::{ProcessObservation, Version};
 use planner::RefusalId;
 use serde_json::Value;
 
-use super::mounts::{self, Mount};
+use super::mounts;
 use super::node::{DockerNode, Template};
 use super::{settings_file, view};
 use crate::NodeError;
@@ -98,10 +99,9 @@ impl DockerNode {
             return Ok(inspection.clone());
         }
         let paths = &template.paths;
-        let all_mounts = mounts::from_inspect(&template.inspect);
-        let data_mounts = mounts::data_mounts(&all_mounts, paths);
+        let all_mounts = template.mounted.mounts();
+        let data_mounts = mounts::data_mounts(all_mounts, paths);
         let member_label = self.display_name();
-        let is_volatile = |mount: &Mount| mount.kind != "bind" && mount.kind != "volume";
         let mut inspection = DataInspection::new(paths);
         if data_mounts.is_empty() {
             // The helper cannot see data in the container's own layer, so assume that it exists.
@@ -114,25 +114,28 @@ impl DockerNode {
                 let obstacle = data::aside_dir_unfit(&member_label, &aside.node_path, what, remedy);
                 inspection.obstacles.push(obstacle);
             }
-        } else if let Some(volatile) = data_mounts.iter().find(|mount| is_volatile(mount)) {
+        } else if let Some(Storage::Other(kind)) = data_mounts
+            .iter()
+            .map(|it| &it.volume)
+            .find(|it| !it.is_lasting())
+        {
             let sentence = format!(
-                "{member_label}: its data is on a mount of type {}, which is lost when the container stops",
-                volatile.kind
+                "{member_label}: its data is on a mount of type {kind}, which is lost when the container stops"
             );
             let remedy = "move the data to a host directory or a volume first";
             let obstacle = Obstacle::new(RefusalId::DataMountPoint, sentence, remedy);
             inspection.obstacles.push(obstacle);
         } else {
-            match self.inspect_with_helper(template, &all_mounts).await {
+            match self.inspect_with_helper(template, all_mounts).await {
                 Ok(result) => inspection = result,
                 Err(obstacle) => inspection.obstacles.push(obstacle),
             }
-            add_mount_obstacles(&mut inspection.obstacles, &all_mounts, paths, &member_label);
+            add_mount_obstacles(&mut inspection.obstacles, all_mounts, paths, &member_label);
         }
         inspection.view.paths_on_node = paths
             .dirs_to_set_aside()
             .iter()
-            .filter_map(|path| Some(mounts::containing(&all_mounts, path)?.to_node_path(path)))
+            .filter_map(|path| template.mounted.on_node(path).ok())
             .collect();
         self.cache.borrow_mut().data = Some(inspection.clone());
         Ok(inspection)

@@ -254,12 +254,10 @@ impl MemberManager for DockerNode {
         let id = template
             .current_id()
             .ok_or_else(|| self.unexpected("the container is gone"))?;
-        let (state, all_mounts) = (
-            &template.inspect["State"],
-            mounts::from_inspect(&template.inspect),
-        );
-        let mut data_mounts = mounts::data_mounts(&all_mounts, &template.paths).into_iter();
-        if state["Pid"] != 0 && data_mounts.any(|it| it.kind == "tmpfs") {
+        let state = &template.inspect["State"];
+        let mut data_mounts =
+            mounts::data_mounts(template.mounted.mounts(), &template.paths).into_iter();
+        if state["Pid"] != 0 && data_mounts.any(|it| !it.volume.is_lasting()) {
             let sentence = format!(
                 "a stop would delete the tmpfs with the data of {}",
                 self.display_name()
@@ -312,7 +310,6 @@ impl MemberManager for DockerNode {
     /// Lists the containers and data that runs have set aside, and the copies in `--aside-dir`.
     async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
         let template = self.template().await?;
-        let mounted = mounts::from_inspect(&template.inspect);
         let what = if template.is_data_in_layer() {
             "the stopped container, with the old data in it,"
         } else {
@@ -328,12 +325,11 @@ impl MemberManager for DockerNode {
         self.invalidate_data_cache();
         let DataInspection { view, .. } = self.inspect_data(&template).await?;
         for path in view.set_aside {
-            let on_node =
-                mounts::containing(&mounted, &path).map(|mount| mount.to_node_path(&path));
+            let on_node = template.mounted.on_node(&path);
             leftovers.push(Leftover {
                 kind: LeftoverKind::Data,
                 what: "the data in".to_owned(),
-                name: on_node.unwrap_or_else(|| path.clone()),
+                name: on_node.unwrap_or_else(|_| path.clone()),
                 inner_path: path,
             });
         }

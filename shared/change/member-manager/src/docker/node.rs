@@ -113,23 +113,20 @@ impl DockerNode {
         self.cache.borrow_mut().flags.clone_from(&config.flags);
         let working_dir = inspect["Config"]["WorkingDir"].as_str().unwrap_or_default();
         let mut paths = DataPaths::from_config(&config, working_dir);
-        let all_mounts = mounts::from_inspect(&inspect);
+        let mounted = cluster::access::container_paths(&inspect);
         // The helper checks that the TLS files exist, so keep only those that it can see.
         paths
             .tls_files
-            .retain(|path| mounts::for_helper(&all_mounts, path, &paths.data_dir).is_some());
-        paths.aside_dir = self.aside_dir.as_ref().map(|folder| {
-            let mount = mounts::containing(&all_mounts, &paths.data_dir);
-            AsideDir {
-                helper_path: mounts::ASIDE_DIR_TARGET.to_owned(),
-                node_path: folder.clone(),
-                source_data_dir: mount
-                    .map_or_else(String::new, |mount| mount.to_node_path(&paths.data_dir)),
-            }
+            .retain(|path| mounts::for_helper(mounted.mounts(), path, &paths.data_dir).is_some());
+        paths.aside_dir = self.aside_dir.as_ref().map(|folder| AsideDir {
+            helper_path: mounts::ASIDE_DIR_TARGET.to_owned(),
+            node_path: folder.clone(),
+            source_data_dir: mounted.on_node(&paths.data_dir).unwrap_or_default(),
         });
         Template {
             containers,
             paths,
+            mounted,
             config,
             settings_file: file,
             inspect,
@@ -155,12 +152,12 @@ impl DockerNode {
         &self,
         template: &Template,
     ) -> Result<Option<DockerRunner<'_>>, NodeError> {
-        let all_mounts = mounts::from_inspect(&template.inspect);
-        let data_mounts = mounts::data_mounts(&all_mounts, &template.paths);
+        let all_mounts = template.mounted.mounts();
+        let data_mounts = mounts::data_mounts(all_mounts, &template.paths);
         if data_mounts.is_empty() {
             return Ok(None);
         }
-        let mounts = mounts::helper_mount_specs(&all_mounts, &data_mounts, &template.paths);
+        let mounts = mounts::helper_mount_specs(all_mounts, &data_mounts, &template.paths);
         self.runner_mounting(template, mounts).await.map(Some)
     }
 
@@ -228,12 +225,12 @@ pub(super) struct Template {
     /// etcd's config file, if it has one, or the reason why it cannot be read.
     pub(super) settings_file: Option<Result<SettingsFile, String>>,
     pub(super) paths: DataPaths,
+    pub(super) mounted: model::Paths,
 }
 
 impl Template {
     pub(super) fn is_data_in_layer(&self) -> bool {
-        let all_mounts = mounts::from_inspect(&self.inspect);
-        mounts::data_mounts(&all_mounts, &self.paths).is_empty()
+        mounts::data_mounts(self.mounted.mounts(), &self.paths).is_empty()
     }
 
     pub(super) fn current_id(&self) -> Option<&str> {

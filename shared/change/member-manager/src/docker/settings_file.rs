@@ -4,12 +4,13 @@
 //! helper makes that edit from another container, so the file must be on a bind mount or a volume.
 
 use cluster::access::config_from_file;
+use cluster::access::{container_paths, mount_request};
 use docker_client::{Engine, EntryKind};
 use model::EtcdConfig;
+use model::{Mount, Paths, Storage};
 use planner::RefusalId;
 use serde_json::{Value, json};
 
-use super::mounts;
 use crate::view::Obstacle;
 use crate::{JoinSettings, settings_text};
 
@@ -49,11 +50,10 @@ impl SettingsFile {
         let Some(text) = text else {
             return Some(Err("it is not text".to_owned()));
         };
-        let all_mounts = mounts::from_inspect(inspect);
-        let mount = mounts::containing(&all_mounts, &path);
+        let mounted = container_paths(inspect);
         Some(Ok(Self {
-            node_path: mount.map(|mount| mount.to_node_path(&path)),
-            helper_mount: mount.and_then(|mount| helper_mount(mount, &path)),
+            node_path: mounted.on_node(&path).ok(),
+            helper_mount: helper_mount(&mounted, &path),
             path,
             text,
         }))
@@ -62,17 +62,20 @@ impl SettingsFile {
 
 /// Returns the helper's mount and the file's path in it. For a bind mount, the helper mounts the
 /// file's whole directory, because replacing a file atomically needs a rename there.
-fn helper_mount(mount: &mounts::Mount, path: &str) -> Option<(Value, String)> {
-    match mount.kind.as_str() {
-        "bind" => {
-            let on_node = mount.to_node_path(path);
+fn helper_mount(mounted: &Paths, path: &str) -> Option<(Value, String)> {
+    let (mount, _) = Mount::holding(mounted.mounts(), path)?;
+    match mount.volume {
+        Storage::Bind(_) => {
+            let on_node = mounted.on_node(path).ok()?;
             let (folder, name) = on_node.rsplit_once('/')?;
             let folder = if folder.is_empty() { "/" } else { folder };
             let entry = json!({ "Type": "bind", "Source": folder, "Target": MOUNT_POINT });
             Some((entry, format!("{MOUNT_POINT}/{name}")))
         }
-        "volume" => Some((mount.to_spec(), path.to_owned())),
-        _ => None,
+        _ => Some((
+            mount_request(mount, /* is_read_only */ false)?,
+            path.to_owned(),
+        )),
     }
 }
 

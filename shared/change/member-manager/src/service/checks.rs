@@ -11,13 +11,7 @@ use super::state::{Program, Service};
 use crate::JoinSettings;
 use crate::paths::file_name;
 
-const REMAPS_PATHS: &str = "gives the service paths that differ from the node's";
-const UNSUPPORTED_PROPERTIES: [(&str, &str); 8] = [
-    ("RootDirectory", REMAPS_PATHS),
-    ("RootImage", REMAPS_PATHS),
-    ("BindPaths", REMAPS_PATHS),
-    ("BindReadOnlyPaths", REMAPS_PATHS),
-    ("TemporaryFileSystem", REMAPS_PATHS),
+const UNSUPPORTED_PROPERTIES: [(&str, &str); 3] = [
     ("PassEnvironment", "takes variables from outside the unit"),
     (
         "Transient",
@@ -52,6 +46,10 @@ const HARMLESS_HOOKS: [&str; 10] = [
 
 /// Fails at the first unsafe setting. `running` is the configuration of the unit's etcd process.
 pub(super) fn check(service: &Service, running: Option<&EtcdConfig>) -> Result<(), UnitError> {
+    let directories = service.paths.dirs_to_set_aside();
+    service
+        .unit
+        .check_paths(directories.iter().map(String::as_str))?;
     for (property, problem) in UNSUPPORTED_PROPERTIES {
         if !matches!(service.unit.get(property), "" | "no") {
             return Err(UnitError::new(format!("{property}="), problem));
@@ -83,12 +81,6 @@ fn check_etcd(
             let problem = format!("runs {program}, which could change etcd's data or settings");
             return Err(UnitError::new(format!("{hook}="), problem));
         }
-    }
-    let is_temporary = ["/tmp/", "/var/tmp/"]
-        .iter()
-        .any(|path| service.paths.member_dir().starts_with(path));
-    if is_temporary && service.unit.get("PrivateTmp") != "no" {
-        return Err(UnitError::new("PrivateTmp=", REMAPS_PATHS));
     }
     // Overriding this flag would not help, because the tool removes its drop-in after the replacement.
     if etcd.config.is_true("force-new-cluster") {

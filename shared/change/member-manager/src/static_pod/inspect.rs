@@ -64,12 +64,12 @@ impl StaticPodNode {
         view.settings = manifest.config().clone();
         view.forbidden_flags = flags_to_remove(manifest.config());
         view.obstacles.extend(edit_obstacle(manifest, &view.place));
-        match manifest.host_paths() {
-            Ok(host_paths) => {
-                let host_paths = self.mount_paths(host_paths).await?;
-                let inspection = self.inspect_data(&host_paths.data).await?;
+        match manifest.data_paths() {
+            Ok(paths) => {
+                let paths = self.mount_paths(paths).await?;
+                let inspection = self.inspect_data(&paths).await?;
                 view.data = inspection.view;
-                view.data.paths_on_node = host_paths.data.dirs_to_set_aside();
+                view.data.paths_on_node = paths.dirs_to_set_aside();
                 view.lock = inspection.lock;
                 view.record = inspection.record;
                 view.obstacles.extend(inspection.obstacles);
@@ -78,7 +78,13 @@ impl StaticPodNode {
             Err(error) => view.obstacles.push(Obstacle {
                 refusal: RefusalId::DataMountPoint,
                 sentence: format!("{}: {error}", view.place),
-                remedy: "move it to a hostPath volume first".to_owned(),
+                remedy: match error {
+                    model::Unmapped::NotOnNode(_) => "move it to a hostPath volume first",
+                    model::Unmapped::Unknown { .. } => {
+                        "write the same directory as a `subPath` in the manifest first"
+                    }
+                }
+                .to_owned(),
             }),
         }
         view.etcd_version = self.version(manifest).await;

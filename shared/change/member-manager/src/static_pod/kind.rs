@@ -199,8 +199,8 @@ async fn open_through_api(
         )
     })?;
     let mut mount_dirs = BTreeSet::from([names::MANIFEST_DIR.to_owned()]);
-    if let Some(Ok(host_paths)) = mirror.as_ref().map(Manifest::host_paths) {
-        pod::add_mount_dirs(&mut mount_dirs, &host_paths.mount_dirs);
+    if let Some(Ok(paths)) = mirror.as_ref().map(Manifest::data_paths) {
+        pod::add_mount_dirs(&mut mount_dirs, &paths.directories());
     }
     let aside_dir: Vec<String> = request.aside_dir.map(str::to_owned).into_iter().collect();
     pod::add_mount_dirs(&mut mount_dirs, &aside_dir);

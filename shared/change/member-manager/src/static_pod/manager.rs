@@ -17,7 +17,7 @@ use node_helper::Outcome;
 use planner::RefusalId;
 use serde_json::json;
 
-use super::manifest::{HostPaths, Manifest};
+use super::manifest::Manifest;
 use super::manifest_edit::edit_manifest;
 use super::manifest_files::Manifests;
 use super::node::StaticPodNode;
@@ -63,8 +63,8 @@ impl MemberManager for StaticPodNode {
         let template = self.template(&manifests)?;
         let after = edit_manifest(template, join).map_err(|error| self.unexpected(error))?;
         let file = manifests.file_name().to_owned();
-        let host_paths = template.host_paths().ok();
-        let member_dir = host_paths.map(|host_paths| host_paths.data.member_dir());
+        let paths = template.data_paths().ok();
+        let member_dir = paths.map(|paths| paths.member_dir());
         Ok(MemberDefinition {
             definition: json!({ "path": names::active_manifest_path(&file), "manifest": template.text }),
             rescue_before: script::rescue_script(&file, &template.text, member_dir.as_deref()),
@@ -76,7 +76,7 @@ impl MemberManager for StaticPodNode {
     }
 
     async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
-        let (manifests, HostPaths { data: paths, .. }) = self.manifests_and_paths().await?;
+        let (manifests, paths) = self.manifests_and_paths().await?;
         // If the kubelet starts etcd with its old settings and no data, it may create a new cluster.
         let moves_data = matches!(access, DataAccess::SetAside | DataAccess::Archive);
         if moves_data && !manifests.active.is_empty() {
@@ -99,8 +99,8 @@ impl MemberManager for StaticPodNode {
         let Some(template) = manifests.template() else {
             return Ok(());
         };
-        let host_paths = self.mount_manifest_paths(template).await?;
-        data::remove_run_files(self.runner.as_ref(), &host_paths.data).await?;
+        let paths = self.mount_manifest_paths(template).await?;
+        data::remove_run_files(self.runner.as_ref(), &paths).await?;
         self.observer.remove_helper_pods().await;
         Ok(())
     }
@@ -108,11 +108,11 @@ impl MemberManager for StaticPodNode {
     /// Moves the active manifest out, waits for etcd to exit, and starts the lock holder: a helper
     /// process that keeps etcd's database locked. Refuses if the manifest has changed since the plan.
     async fn stop(&self) -> Result<(), NodeError> {
-        let (manifests, host_paths) = self.manifests_and_paths().await?;
+        let (manifests, paths) = self.manifests_and_paths().await?;
         self.deactivate_manifest(&manifests).await?;
         self.observer.stop(&manifests.api_servers).await;
-        self.wait_until_stopped(Some(&host_paths.data)).await?;
-        data::lock_database(self.runner.as_ref(), &host_paths.data).await
+        self.wait_until_stopped(Some(&paths)).await?;
+        data::lock_database(self.runner.as_ref(), &paths).await
     }
 
     /// Unlocks the database, stages the new manifest, and renames the old one with the timestamp `stamp`.
@@ -217,8 +217,8 @@ impl MemberManager for StaticPodNode {
 
     async fn halt(&self) -> Result<(), NodeError> {
         let manifests = self.manifests().await?;
-        let data = match self.template(&manifests)?.host_paths() {
-            Ok(paths) => Some(self.mount_paths(paths).await?.data),
+        let data = match self.template(&manifests)?.data_paths() {
+            Ok(paths) => Some(self.mount_paths(paths).await?),
             Err(_) => None,
         };
         self.deactivate_manifest(&manifests).await?;
@@ -267,14 +267,14 @@ impl MemberManager for StaticPodNode {
     }
 
     async fn leftovers(&self) -> Result<Vec<Leftover>, NodeError> {
-        let (manifests, host_paths) = self.manifests_and_paths().await?;
+        let (manifests, paths) = self.manifests_and_paths().await?;
         self.invalidate_data_cache();
         let backup = |path| Leftover::at_path(LeftoverKind::Definition, "the manifest", path);
         let mut leftovers = Vec::from_iter(manifests.backups.into_iter().map(backup));
-        for path in self.inspect_data(&host_paths.data).await?.view.set_aside {
+        for path in self.inspect_data(&paths).await?.view.set_aside {
             leftovers.push(Leftover::at_path(LeftoverKind::Data, "the data in", path));
         }
-        leftovers.extend(data::list_copies(self.runner.as_ref(), &host_paths.data).await?);
+        leftovers.extend(data::list_copies(self.runner.as_ref(), &paths).await?);
         Ok(leftovers)
     }
 

@@ -4,11 +4,11 @@
 
 use k8s_openapi::api::core::v1::{Container, Pod};
 use kubernetes::{EtcdPod, etcd_pod, pod_from_yaml};
-use model::EtcdConfig;
+use model::{EtcdConfig, Unmapped};
 
 use crate::command_line::CommandLine;
 use crate::data::DataPaths;
-use crate::paths::{file_name, is_at_or_below};
+use crate::paths::file_name;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Manifest {
@@ -16,20 +16,6 @@ pub struct Manifest {
     pub text: String,
     pod: Pod,
     etcd: EtcdPod,
-}
-
-/// The paths of etcd's files on the node.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HostPaths {
-    pub data: DataPaths,
-    /// The directories that a helper pod must mount.
-    pub mount_dirs: Vec<String>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("\"{path}\" is not in a directory of the node that the pod mounts")]
-pub struct NotOnHostPath {
-    pub path: String,
 }
 
 impl Manifest {
@@ -83,60 +69,29 @@ impl Manifest {
             .unwrap_or_else(|| "etcd".to_owned())
     }
 
-    /// Maps etcd's paths to the node. Fails if the data is not on a hostPath volume.
-    pub fn host_paths(&self) -> Result<HostPaths, NotOnHostPath> {
-        let folder = self.container().and_then(|c| c.working_dir.clone());
-        let in_container = DataPaths::from_config(self.config(), folder.as_deref().unwrap_or("/"));
-        let required = |path: String| self.host_path(&path).ok_or(NotOnHostPath { path });
+    /// Fails if the data is not on a hostPath volume.
+    pub fn data_paths(&self) -> Result<DataPaths, Unmapped> {
+        let container = self.container().cloned().unwrap_or_default();
+        let paths = kubernetes::model::container_paths(&self.pod, &container);
+        let seen = DataPaths::from_config(
+            self.config(),
+            container.working_dir.as_deref().unwrap_or("/"),
+        );
         // A TLS file that is not on a hostPath volume cannot be checked, which is not an obstacle.
-        let certificates = in_container.certificates.into_iter();
+        let certificates = seen.certificates.into_iter();
         let certificates =
-            certificates.filter_map(|(setting, path)| Some((setting, self.host_path(&path)?)));
-        let tls_files = in_container.tls_files.iter();
-        let paths = DataPaths {
-            data_dir: required(in_container.data_dir)?,
-            wal_dir: in_container.wal_dir.map(required).transpose()?,
+            certificates.filter_map(|(setting, path)| Some((setting, paths.on_node(&path).ok()?)));
+        Ok(DataPaths {
+            data_dir: paths.on_node(&seen.data_dir)?,
+            wal_dir: seen.wal_dir.map(|it| paths.on_node(&it)).transpose()?,
             certificates: certificates.collect(),
-            tls_files: tls_files.filter_map(|path| self.host_path(path)).collect(),
+            tls_files: seen
+                .tls_files
+                .iter()
+                .flat_map(|it| paths.on_node(it))
+                .collect(),
             ..DataPaths::default()
-        };
-        let mut folders = vec![paths.data_dir.clone()];
-        // Renaming a separate WAL directory needs its parent.
-        folders.extend(paths.wal_parent());
-        let certificates = paths.certificates.iter().map(|(_, path)| path);
-        let files = certificates.chain(&paths.tls_files);
-        folders.extend(files.filter_map(|path| Some(path.rsplit_once('/')?.0.to_owned())));
-        folders.sort();
-        folders.dedup();
-        Ok(HostPaths {
-            data: paths,
-            mount_dirs: folders,
         })
-    }
-
-    /// Converts a path in the container to the path on the node, if it is on a hostPath volume.
-    fn host_path(&self, path: &str) -> Option<String> {
-        let mounts = self.container()?.volume_mounts.as_ref()?;
-        // Use the innermost mount. A `subPathExpr` depends on the pod's variables, so it is not supported.
-        let mount = mounts
-            .iter()
-            .filter(|mount| is_at_or_below(path, &mount.mount_path))
-            .max_by_key(|mount| mount.mount_path.len())
-            .filter(|mount| mount.sub_path_expr.is_none())?;
-        let spec = self.pod.spec.as_ref()?;
-        let volume = spec.volumes.iter().flatten().find(|v| v.name == mount.name);
-        let host = volume?.host_path.as_ref()?;
-        let rest = path
-            .strip_prefix(mount.mount_path.trim_end_matches('/'))
-            .unwrap_or_default();
-        let sub = mount.sub_path.as_deref().unwrap_or_default();
-        let mut node_path = host.path.trim_end_matches('/').to_owned();
-        if !sub.is_empty() {
-            node_path.push('/');
-            node_path.push_str(sub.trim_matches('/'));
-        }
-        node_path.push_str(rest);
-        (!node_path.is_empty()).then_some(node_path)
     }
 
     fn container(&self) -> Option<&Container> {
@@ -156,22 +111,22 @@ mod tests {
                     volumeMounts:\n    - {mountPath: /d, name: data}\n    - {mountPath: /wal, name: wal}\n  \
                     volumes:\n  - {name: data, hostPath: {path: /srv}}\n  - {name: wal, hostPath: {path: /fast/wal}}\n";
         let manifest = Manifest::parse(text).unwrap();
-        let host_paths = manifest.host_paths().unwrap();
-        assert_eq!(host_paths.data.member_dir(), "/srv/etcd/member");
-        assert_eq!(host_paths.data.wal(), "/fast/wal");
+        let paths = manifest.data_paths().unwrap();
+        assert_eq!(paths.member_dir(), "/srv/etcd/member");
+        assert_eq!(paths.wal(), "/fast/wal");
         // A file in the image has no path on the node.
         let certificate = ("cert-file".to_owned(), "/srv/a.crt".to_owned());
-        assert_eq!(host_paths.data.certificates, [certificate]);
-        assert_eq!(host_paths.data.tls_files, ["/srv/b.key"]);
-        assert_eq!(host_paths.mount_dirs, ["/fast", "/srv", "/srv/etcd"]);
+        assert_eq!(paths.certificates, [certificate]);
+        assert_eq!(paths.tls_files, ["/srv/b.key"]);
+        assert_eq!(paths.directories(), ["/fast", "/srv", "/srv/etcd"]);
         assert_eq!(manifest.etcd_binary(), "etcd");
 
         let volatile = text.replace("hostPath: {path: /srv}", "emptyDir: {}");
         let error = Manifest::parse(&volatile)
             .unwrap()
-            .host_paths()
+            .data_paths()
             .unwrap_err();
-        assert_eq!(error.path, "/d/etcd");
+        assert_eq!(error, Unmapped::NotOnNode("/d/etcd".to_owned()));
         assert_eq!(Manifest::parse("kind: Pod\n"), None);
     }
 }

@@ -3,13 +3,14 @@
 //! The member manager for a static pod. Its `runner` executes the node helper for file operations, and its
 //! `observer` reports the pod's state. Both work either on the machine or through the Kubernetes API.
 
+use crate::data::DataPaths;
 use std::cell::RefCell;
 use std::rc::Rc;
 
 use model::Version;
 use planner::{Refusal, RefusalId};
 
-use super::manifest::{HostPaths, Manifest};
+use super::manifest::Manifest;
 use super::manifest_files::{self, Manifests};
 use super::pod_watch::PodObserver;
 use crate::NodeError;
@@ -95,29 +96,27 @@ impl StaticPodNode {
     pub(super) async fn mount_manifest_paths(
         &self,
         manifest: &Manifest,
-    ) -> Result<HostPaths, NodeError> {
-        let mapped = manifest.host_paths();
-        let host_paths = mapped.map_err(|error| self.unexpected(error))?;
-        self.mount_paths(host_paths).await
+    ) -> Result<DataPaths, NodeError> {
+        let mapped = manifest.data_paths();
+        let paths = mapped.map_err(|error| self.unexpected(error))?;
+        self.mount_paths(paths).await
     }
 
     /// Makes the directories accessible to the helper, including `--aside-dir`.
-    pub(super) async fn mount_paths(
-        &self,
-        mut host_paths: HostPaths,
-    ) -> Result<HostPaths, NodeError> {
+    pub(super) async fn mount_paths(&self, mut paths: DataPaths) -> Result<DataPaths, NodeError> {
+        let mut directories = paths.directories();
         let real_path = async |path: &str| self.runner.real_path(path).await;
-        host_paths.data.resolve_links(real_path).await?;
+        paths.resolve_links(real_path).await?;
         if let Some(folder) = &self.aside_dir {
-            host_paths.mount_dirs.push(folder.clone());
-            host_paths.data.aside_dir = Some(AsideDir {
+            directories.push(folder.clone());
+            paths.aside_dir = Some(AsideDir {
                 helper_path: folder.clone(),
                 node_path: folder.clone(),
-                source_data_dir: host_paths.data.data_dir.clone(),
+                source_data_dir: paths.data_dir.clone(),
             });
         }
-        self.runner.mount(&host_paths.mount_dirs).await?;
-        Ok(host_paths)
+        self.runner.mount(&directories).await?;
+        Ok(paths)
     }
 
     /// Returns the manifest that a new one is based on, which must exist.
@@ -126,10 +125,10 @@ impl StaticPodNode {
         template.ok_or_else(|| self.unexpected("its manifest is gone"))
     }
 
-    pub(super) async fn manifests_and_paths(&self) -> Result<(Manifests, HostPaths), NodeError> {
+    pub(super) async fn manifests_and_paths(&self) -> Result<(Manifests, DataPaths), NodeError> {
         let manifests = self.manifests().await?;
         let template = self.template(&manifests)?;
-        let host_paths = self.mount_manifest_paths(template).await?;
-        Ok((manifests, host_paths))
+        let paths = self.mount_manifest_paths(template).await?;
+        Ok((manifests, paths))
     }
 }

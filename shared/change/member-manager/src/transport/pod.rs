@@ -21,7 +21,7 @@ use planner::{Refusal, RefusalId};
 use super::machine::{DEADLINE, REQUEST_AGENT_ARGS};
 use super::{Connections, HelperRunner, MachineRunner, lock_holders};
 use crate::NodeError;
-use crate::paths::is_at_or_below;
+use model::definition::is_at_or_below;
 
 const NAMESPACE: &str = "kube-system";
 /// How often a read is tried with `READ_DEADLINE`, before a last attempt with `DEADLINE`.

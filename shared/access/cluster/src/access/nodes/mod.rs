@@ -6,7 +6,6 @@ pub mod client_certificate;
 mod container_routes;
 mod discovered;
 mod installation;
-pub mod mounts;
 pub mod silent_hosts;
 mod source_result;
 

@@ -10,7 +10,7 @@ use model::{
 };
 use serde_json::Value;
 
-use crate::access::nodes::mounts::{host_path, mounts};
+use super::definition::container_paths;
 use crate::access::source::machine::recognize;
 
 const BITNAMI_SCRIPT: &str = "/opt/bitnami/scripts/etcd/run.sh";
@@ -115,7 +115,7 @@ pub fn config_from_inspect(inspect: &Value) -> EtcdConfig {
         );
         environment.push("ETCD_DATA_DIR=/bitnami/etcd/data");
         const FILE: &str = "/opt/bitnami/etcd/conf/etcd.yaml";
-        if host_path(&mounts(inspect), FILE).is_some() {
+        if container_paths(inspect).on_node(FILE).is_ok() {
             arguments.extend(["--config-file", FILE]);
         }
     }
@@ -160,7 +160,7 @@ fn start_chain(inspect: &Value) -> StartChain {
     let data_home = config_from_inspect(inspect)
         .get("data-dir")
         .map_or(DataHome::Unknown, |path| {
-            host_path(&mounts(inspect), path).map_or(DataHome::Container, DataHome::Node)
+            container_paths(inspect).on_node(path).into()
         });
     StartChain {
         node_events: Vec::new(),

@@ -3,6 +3,7 @@
 //! Finds etcd containers through Docker engines.
 
 pub mod container;
+pub mod definition;
 mod engines;
 mod selection;
 

@@ -7,8 +7,6 @@ use kubernetes::{etcd_pod, pod_from_yaml};
 use machine::Machine;
 use model::{EtcdConfig, ManifestFile, ManifestFolder};
 
-use super::storage::manifest_context;
-
 /// Extracts etcd's configuration from a static pod manifest.
 pub(super) fn etcd_config(text: &str) -> Option<EtcdConfig> {
     etcd_pod(&pod_from_yaml(text)?).map(|pod| pod.process.config)
@@ -50,7 +48,8 @@ pub(crate) fn parse(name: &str, text: &str) -> Option<ManifestFile> {
 }
 
 fn data_dir_on_node(manifest: &str, config: &EtcdConfig) -> Option<String> {
-    manifest_context(manifest)?.host_path(config.get("data-dir")?)
+    let definition = kubernetes::model::pod_definition(&kubernetes::pod_from_yaml(manifest)?)?;
+    definition.paths.on_node(config.get("data-dir")?).ok()
 }
 
 fn is_pod(value: &serde_json::Value) -> bool {

@@ -2,6 +2,7 @@
 
 //! Finds etcd on a machine by its files, processes and logs. `--via local` and `--ssh` share it.
 
+mod definition;
 mod disk_usage;
 mod distributions;
 mod host;
@@ -20,6 +21,7 @@ mod survey;
 #[cfg(target_os = "linux")]
 mod tests;
 
+pub(crate) use definition::read_definition;
 pub use distributions::{InstallationSearch, find_installation, read_ahead};
 pub(crate) use host::addresses;
 pub use process::{RunningServer, running_servers};
@@ -27,6 +29,5 @@ pub use raft_state::leader_has_entry;
 pub(crate) use raft_state::listed_member;
 pub use start::kubelet_break;
 pub(crate) use start::recognize;
-pub(crate) use storage::ProcessContext;
-pub use storage::{attach_open_storage, attach_storage, data_location, read_storage};
+pub use storage::{attach_open_storage, attach_storage, read_storage};
 pub use survey::{Survey, survey};

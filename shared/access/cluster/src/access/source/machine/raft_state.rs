@@ -139,11 +139,11 @@ pub async fn leader_has_entry(
     let machine = nodes.machine(&leader.seen_on)?;
     let installation = nodes.installation(&leader.seen_on);
     // The inspector is uploaded meanwhile.
-    let (wal_dir, _) = tokio::join!(
-        super::storage::wal_directory(&machine, installation.as_ref(), leader),
+    let (definition, _) = tokio::join!(
+        super::read_definition(&machine, installation.as_ref(), leader),
         machine.upload_inspector()
     );
-    let wal_dir = wal_dir?;
+    let wal_dir = definition?.data_on_node().ok()?.log();
     log_has_entry(machine.as_ref(), &wal_dir, entry).await
 }
 

@@ -9,93 +9,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_api::config::may_share_cluster;
-use etcd_files::contents::Location;
-use kubernetes::pod_from_yaml;
 use machine::Machine;
-use machine::systemd::Unit;
 use model::{
-    Distribution, FileAccess, Ownership, ProcessKind, ProcessObservation, ProcessState,
-    StorageFacts, WalIdentity,
+    DataDirectories, Definition, FileAccess, Ownership, ProcessKind, ProcessObservation,
+    ProcessState, StorageFacts, WalIdentity,
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 use tokio::time::timeout;
 
+use super::definition::of_static_pod;
 use super::{disk_usage, running_servers};
 use crate::access::nodes::Installation;
-use crate::access::nodes::mounts::{host_path, mounts};
-
-/// With these settings, a unit's paths differ from the node's.
-const SANDBOX_SETTINGS: [&str; 4] = [
-    "RootDirectory",
-    "RootImage",
-    "BindPaths",
-    "TemporaryFileSystem",
-];
-
-/// The user and the mounts with which the etcd process runs.
-#[derive(Default)]
-pub(crate) struct ProcessContext {
-    /// The user whose file access is to be checked. `None` skips that check.
-    pub user: Option<String>,
-    /// The mounts, in Docker's format. `None` if the process uses the node's paths.
-    pub mounts: Option<Vec<Value>>,
-}
-
-impl ProcessContext {
-    pub async fn read(
-        machine: &Arc<dyn Machine>,
-        installation: Option<&Installation>,
-        process: &ProcessObservation,
-    ) -> Option<Self> {
-        match process.kind {
-            ProcessKind::DockerContainer => container_context(machine, process).await,
-            ProcessKind::Pod => pod_context(machine.as_ref(), installation?).await,
-            ProcessKind::LocalProcess => {
-                let data_dir = process.config.get("data-dir")?;
-                unit_context(machine.as_ref(), installation?.unit.as_ref()?, data_dir).await
-            }
-        }
-    }
-
-    /// Converts a path as etcd sees it to the node's path. Returns `None` if it is relative or not mounted.
-    pub fn host_path(&self, path: &str) -> Option<String> {
-        let path = match &self.mounts {
-            Some(mounts) => host_path(&mounts.iter().collect::<Vec<_>>(), path)?,
-            None => path.trim_end_matches('/').to_owned(),
-        };
-        path.starts_with('/').then_some(path)
-    }
-}
-
-fn wal_dir_flag(process: &ProcessObservation) -> Option<&str> {
-    process.config.get("wal-dir").filter(|dir| !dir.is_empty())
-}
-
-/// Returns the node's path of the directory with the process's write-ahead log.
-pub(super) async fn wal_directory(
-    machine: &Arc<dyn Machine>,
-    installation: Option<&Installation>,
-    process: &ProcessObservation,
-) -> Option<String> {
-    let context = ProcessContext::read(machine, installation, process).await?;
-    match wal_dir_flag(process) {
-        Some(path) => context.host_path(path),
-        None => Some(context.host_path(process.config.get("data-dir")?)? + "/member/wal"),
-    }
-}
-
-/// Where a process has its files on its node.
-pub async fn data_location(
-    machine: &Arc<dyn Machine>,
-    installation: Option<&Installation>,
-    process: &ProcessObservation,
-) -> Option<Location> {
-    let context = ProcessContext::read(machine, installation, process).await?;
-    Some(Location::Member {
-        snap_dir: (context.host_path(process.config.get("data-dir")?)? + "/member/snap").into(),
-        wal_dir: wal_directory(machine, installation, process).await?.into(),
-    })
-}
 
 fn has_logged(process: &ProcessObservation, text: &str) -> bool {
     let mut lines = process.log.value().into_iter().flat_map(|log| &log.lines);
@@ -123,7 +47,7 @@ pub(super) fn may_have_fault(process: &ProcessObservation) -> bool {
 /// Adds the state of its files to `process`, as far as they can be located and read in time.
 pub async fn attach_storage(
     machine: &Arc<dyn Machine>,
-    installation: Option<&Installation>,
+    definition: impl Future<Output = Option<Definition>>,
     process: &mut ProcessObservation,
     call_timeout: Duration,
 ) {
@@ -131,7 +55,9 @@ pub async fn attach_storage(
     // The upload of the inspector needs no paths, so it starts at once.
     let upload = timeout(call_timeout, machine.upload_inspector());
     if let (Ok(Some(mut facts)), _) = tokio::join!(
-        timeout(call_timeout, read(machine, installation, process)),
+        timeout(call_timeout, async {
+            read(machine.as_ref(), definition.await?, process).await
+        }),
         upload
     ) {
         let read = Box::pin(super::raft_state::read(machine.as_ref(), &facts));
@@ -187,31 +113,28 @@ pub async fn attach_open_storage(
 }
 
 async fn read(
-    machine: &Arc<dyn Machine>,
-    installation: Option<&Installation>,
+    machine: &dyn Machine,
+    definition: Definition,
     process: &ProcessObservation,
 ) -> Option<StorageFacts> {
-    let data_dir = process.config.get("data-dir")?;
-    let context = ProcessContext::read(machine, installation, process).await?;
+    let (seen, on_node) = (
+        definition.config.data_dir(),
+        definition.data_on_node().ok()?,
+    );
     // With another mount inside the data directory, the node's directory does not show what etcd would open.
     for part in ["member/wal", "member/snap/db"] {
-        let mounted = context.host_path(&format!("{data_dir}/{part}"))?;
-        if Path::new(&mounted) != Path::new(&context.host_path(data_dir)?).join(part) {
+        let mounted = definition.paths.on_node(&format!("{seen}/{part}")).ok()?;
+        if Path::new(&mounted) != Path::new(&on_node.data).join(part) {
             return None;
         }
     }
     // etcd must be able to enter each parent. Only those that exist on the node can be checked.
-    let parents = data_dir.trim_end_matches('/').rmatch_indices('/');
+    let parents = seen.trim_end_matches('/').rmatch_indices('/');
     let parents: Vec<_> = parents
-        .filter_map(|(end, _)| context.host_path(data_dir.get(..end)?))
+        .filter_map(|(end, _)| definition.paths.on_node(seen.get(..end)?).ok())
         .collect();
-    let (machine, data_dir) = (machine.as_ref(), context.host_path(data_dir)?);
-    let wal_dir = match wal_dir_flag(process) {
-        Some(path) => Some(context.host_path(path)?),
-        None => None,
-    };
-    let member_dir = format!("{data_dir}/member");
-    let mut facts = read_directory(machine, data_dir, wal_dir).await;
+    let member_dir = format!("{}/member", on_node.data);
+    let mut facts = read_directory(machine, on_node).await;
     let mut etcd_dirs = Vec::new();
     for path in facts.wal_dir.iter().chain([&member_dir]) {
         etcd_dirs.extend(machine.real_path(path).await);
@@ -219,21 +142,14 @@ async fn read(
     if has_logged(process, "no space left") {
         facts.file_system = disk_usage::read(machine, &facts.data_dir, &etcd_dirs).await;
     }
-    if let Some(user) = context.user {
+    if let Some(user) = definition.user {
         facts.ownership = ownership(machine, &facts.data_dir, &parents, etcd_dirs, user).await;
     }
     Some(facts)
 }
 
-async fn read_directory(
-    machine: &dyn Machine,
-    data_dir: String,
-    wal_dir: Option<String>,
-) -> StorageFacts {
-    let log_dir = &wal_dir
-        .clone()
-        .unwrap_or_else(|| format!("{data_dir}/member/wal"));
-    let database = format!("{data_dir}/member/snap/db");
+async fn read_directory(machine: &dyn Machine, directories: DataDirectories) -> StorageFacts {
+    let (log_dir, database) = (&directories.log(), directories.snap() + "/db");
     let (lacks_database, lacks_log, identity) = tokio::join!(
         is_absent(machine, &database),
         is_absent(machine, log_dir),
@@ -242,8 +158,8 @@ async fn read_directory(
     StorageFacts {
         is_empty: lacks_database && lacks_log,
         identity,
-        data_dir,
-        wal_dir,
+        data_dir: directories.data,
+        wal_dir: directories.separate_log,
         ..StorageFacts::default()
     }
 }
@@ -254,7 +170,14 @@ pub async fn read_storage(
     data_dir: String,
     wal_dir: Option<String>,
 ) -> StorageFacts {
-    let mut facts = read_directory(machine, data_dir, wal_dir).await;
+    let mut facts = read_directory(
+        machine,
+        DataDirectories {
+            data: data_dir,
+            separate_log: wal_dir,
+        },
+    )
+    .await;
     facts.raft = Box::pin(super::raft_state::read(machine, &facts)).await;
     facts
 }
@@ -264,23 +187,25 @@ pub(super) async fn read_mounted_directory(
     machine: &dyn Machine,
     installation: &Installation,
 ) -> Option<StorageFacts> {
-    let context = pod_context(machine, installation).await?;
-    let on_node = |flag| context.host_path(installation.config.get(flag)?);
-    Some(read_directory(machine, on_node("data-dir")?, on_node("wal-dir")).await)
+    let definition = of_static_pod(machine, installation, installation.config.clone()).await?;
+    Some(read_directory(machine, definition.data_on_node().ok()?).await)
 }
 
 /// Returns the id of the run that has locked a member's data directory.
 pub(super) async fn locking_run(
     machine: &Arc<dyn Machine>,
+    definition: impl Future<Output = Option<Definition>>,
     process: &ProcessObservation,
 ) -> Option<String> {
-    let configured = process.config.get("data-dir")?;
+    let configured = process.config.get("data-dir")?.to_owned();
     let data_dir = match process.kind {
-        ProcessKind::DockerContainer => container_context(machine, process)
-            .await?
-            .host_path(configured)?,
-        // Every health check runs this, so skip the cost of looking up a pod's or unit's mounts.
-        ProcessKind::Pod | ProcessKind::LocalProcess => configured.to_owned(),
+        ProcessKind::DockerContainer => definition.await?.data_on_node().ok()?.data,
+        // A run moves the manifest away, and kubeadm mounts the directory at its own path.
+        ProcessKind::Pod => definition
+            .await
+            .and_then(|it| it.data_on_node().ok())
+            .map_or(configured, |it| it.data),
+        ProcessKind::LocalProcess => configured,
     };
     // RKE2 and k3s have their whole data directory set aside, so the lock is beside it.
     let data_dir = data_dir
@@ -305,108 +230,6 @@ async fn read_identity(machine: &dyn Machine, wal_dir: &str) -> Option<WalIdenti
 async fn is_absent(machine: &dyn Machine, path: &str) -> bool {
     let metadata = machine.metadata(path).await;
     metadata.is_err_and(|error| error.kind() == ErrorKind::NotFound)
-}
-
-/// Reads a unit's user. Returns `None` if the unit is sandboxed or cannot be read.
-async fn unit_context(machine: &dyn Machine, name: &str, data_dir: &str) -> Option<ProcessContext> {
-    let unit = Unit::list(machine, &[name]).await.ok()?.pop()?;
-    let is_set = |property| !matches!(unit.get(property), "" | "no");
-    let has_private_data_dir = is_set("PrivateTmp") && data_dir.contains("/tmp/");
-    if has_private_data_dir || SANDBOX_SETTINGS.into_iter().any(is_set) {
-        return None;
-    }
-    // systemd corrects the owner at each start. Without its link, the data would seem to be gone.
-    if unit.has_dynamic_user() {
-        let is_linked = machine.exists(&unit.private_path(data_dir)?.link).await;
-        return is_linked.then(ProcessContext::default);
-    }
-    // A unit that runs as root may start etcd as another user, as k0s and RKE2 do.
-    let user = unit.get("User");
-    let is_root = matches!(user, "" | "root" | "0");
-    Some(ProcessContext {
-        user: (!is_root).then(|| user.to_owned()),
-        mounts: None,
-    })
-}
-
-/// Reads a container's mounts, and its user if that is a non-root id that is valid on the node.
-async fn container_context(
-    machine: &Arc<dyn Machine>,
-    process: &ProcessObservation,
-) -> Option<ProcessContext> {
-    let id = process.id.as_ref()?;
-    let inspected = async {
-        machine
-            .docker_engine()
-            .await?
-            .inspect_container(id)
-            .await
-            .ok()
-    };
-    let container = match inspected.await {
-        Some(container) => container,
-        None => {
-            let path = format!(
-                "{}/{id}/config.v2.json",
-                super::process_state::DOCKER_CONTAINERS
-            );
-            serde_json::from_str(&machine.as_ref().read_text(&path).await.ok()?).ok()?
-        }
-    };
-    // A user name only has a meaning inside the image, and so does a user id under `userns-remap`. Remapping
-    // shows in the engine's paths, which contain a directory `UID.GID` such as `100000.100000`.
-    let engine_file = container["HostnamePath"].as_str().unwrap_or_default();
-    let mut directories = engine_file.split('/');
-    let is_non_root_id = |text: &str| text.parse::<u32>().is_ok_and(|id| id != 0);
-    let is_remapped =
-        directories.any(|name| name.contains('.') && name.split('.').all(is_non_root_id));
-    let user_and_group = container["Config"]["User"].as_str().unwrap_or_default();
-    let user = user_and_group.split(':').next().unwrap_or_default();
-    let is_valid_on_node = is_non_root_id(user) && !is_remapped;
-    Some(ProcessContext {
-        user: is_valid_on_node.then(|| user.to_owned()),
-        mounts: Some(mounts(&container).into_iter().cloned().collect()),
-    })
-}
-
-/// Reads the user and the `hostPath` mounts from a static pod's manifest.
-async fn pod_context(machine: &dyn Machine, installation: &Installation) -> Option<ProcessContext> {
-    if installation.distribution == Some(Distribution::Rke2) {
-        // RKE2 generates its manifest, which mounts the data directory at the same path.
-        return Some(ProcessContext::default());
-    }
-    manifest_context(&machine.read_text(&installation.file).await.ok()?)
-}
-
-pub(super) fn manifest_context(manifest: &str) -> Option<ProcessContext> {
-    let spec = pod_from_yaml(manifest)?.spec?;
-    let mut containers = spec.containers.iter();
-    let container = containers.find(|container| container.name == "etcd")?;
-    let mounts = container
-        .volume_mounts
-        .iter()
-        .flatten()
-        .filter_map(|mount| {
-            let volume = spec
-                .volumes
-                .iter()
-                .flatten()
-                .find(|volume| volume.name == mount.name)?;
-            let source = volume.host_path.as_ref()?;
-            let source = format!(
-                "{}/{}",
-                source.path.trim_end_matches('/'),
-                mount.sub_path.as_deref().unwrap_or_default()
-            );
-            Some(json!({ "Source": source.trim_end_matches('/'), "Destination": mount.mount_path }))
-        });
-    let security = container.security_context.as_ref();
-    let container_user = security.and_then(|context| context.run_as_user);
-    let user = container_user.or_else(|| spec.security_context.as_ref()?.run_as_user);
-    Some(ProcessContext {
-        user: user.map(|id| id.to_string()),
-        mounts: Some(mounts.collect()),
-    })
 }
 
 /// Finds a file of etcd that `user` does not own or cannot use (`obstacle`), and a parent that `user` cannot

@@ -3,6 +3,7 @@
 //! Collects the etcd processes, endpoints, certificates and host facts of one machine.
 //! An *installation* is etcd's setup as the machine's configuration files describe it.
 
+use futures_util::FutureExt as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -62,19 +63,24 @@ pub async fn survey(
     }
     let reads = survey.processes.iter_mut().map(async |process| {
         let seen = process.clone();
+        let definition = Box::pin(super::read_definition(machine, installation, &seen)).shared();
         let chain = Box::pin(super::start::follow(
             machine,
             installation,
+            definition.clone(),
             &seen,
             call_timeout,
         ));
         let files = async {
             if storage::may_have_fault(process) {
                 has_failing_member.send_replace(true);
-                storage::attach_storage(machine, installation, process, call_timeout).await;
+                storage::attach_storage(machine, definition.clone(), process, call_timeout).await;
             }
         };
-        let lock = timeout(call_timeout, storage::locking_run(machine, &seen));
+        let lock = timeout(
+            call_timeout,
+            storage::locking_run(machine, definition.clone(), &seen),
+        );
         let (chain, (), lock) = tokio::join!(chain, files, lock);
         let is_not_retried = chain
             .breaks

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use machine::Machine;
-use model::{DataHome, NodeCheck, ProcessKind, ProcessObservation, ProcessState, StartChain};
+use model::{
+    Definition, NodeCheck, ProcessKind, ProcessObservation, ProcessState, StartChain, Unmapped,
+};
 use tokio::time::timeout;
 
-use super::super::storage::ProcessContext;
 use super::evidence::ScriptError;
 use super::kernel::KernelLog;
 use super::{dormant, kubelet, mounts, other_data, service, static_pod};
@@ -19,6 +20,7 @@ use crate::access::nodes::Installation;
 pub async fn follow(
     machine: &Arc<dyn Machine>,
     installation: Option<&Installation>,
+    definition: impl Future<Output = Option<Definition>>,
     process: &ProcessObservation,
     limit: Duration,
 ) -> StartChain {
@@ -41,12 +43,22 @@ pub async fn follow(
         }
     };
     let data = async {
-        let context = ProcessContext::read(machine, installation, process).await?;
-        let on_node = |flag| context.host_path(process.config.get(flag)?);
-        let running_in = (!is_down).then_some(process.config.get("data-dir")?);
-        let (data_dir, wal_dir) = (on_node("data-dir"), on_node("wal-dir"));
+        let definition = definition.await?;
+        let seen = process.config.get("data-dir")?;
+        let (running_in, home) = ((!is_down).then_some(seen), definition.paths.on_node(seen));
+        let wal_dir = process
+            .config
+            .get("wal-dir")
+            .and_then(|it| definition.paths.on_node(it).ok());
+        let data_dir = home.clone().ok();
         let directories = Vec::from_iter(data_dir.iter().chain(&wal_dir).map(String::as_str));
-        let search = other_data::find(node, installation, process, &context);
+        let search = async {
+            match &home {
+                // The member's own directory would be taken for another one.
+                Err(Unmapped::Unknown { .. }) => Ok(other_data::Found::default()),
+                _ => other_data::find(node, installation, process, &definition.paths).await,
+            }
+        };
         let log = async {
             // A log directory outside the mounts cannot be seen from the node.
             let is_visible = process.config.get("wal-dir").is_none() || wal_dir.is_some();
@@ -64,11 +76,6 @@ pub async fn follow(
             mounts::examine(node, &directories, running_in),
             timeout(limit, search)
         );
-        let home = match data_dir {
-            Some(path) => DataHome::Node(path),
-            None if context.mounts.is_some() => DataHome::Container,
-            None => DataHome::Unknown,
-        };
         Some((
             home,
             log,
@@ -105,7 +112,10 @@ pub async fn follow(
     }
     match data {
         Ok(Some((home, log, kernel, unmounted, others))) => {
-            chain.data_home = home;
+            if is_down && let Err(error @ Unmapped::Unknown { .. }) = &home {
+                chain.add_failure(NodeCheck::Mounts, error);
+            }
+            chain.data_home = home.into();
             if let Some(kernel) = kernel {
                 KernelLog::record(kernel, &mut chain);
             }

@@ -2,6 +2,7 @@
 
 //! Looks for a member's data outside the directory that its definition names.
 
+use model::Paths;
 use std::path::Path;
 
 use etcd_files::{DatabaseState, Member, read_database_state};
@@ -12,7 +13,7 @@ use model::{
     WalIdentity,
 };
 
-use super::super::storage::{ProcessContext, read_storage};
+use super::super::storage::read_storage;
 use super::evidence::{Files, ScriptError, script_lines};
 use crate::access::nodes::Installation;
 
@@ -92,9 +93,9 @@ pub(super) async fn find(
     machine: &dyn Machine,
     installation: Option<&Installation>,
     process: &ProcessObservation,
-    context: &ProcessContext,
+    paths: &Paths,
 ) -> Result<Found, ScriptError> {
-    let on_node = |flag| context.host_path(process.config.get(flag)?);
+    let on_node = |flag| paths.on_node(process.config.get(flag)?).ok();
     let own = on_node("data-dir").unwrap_or_default();
     let log = on_node("wal-dir").unwrap_or_else(|| format!("{own}/member/wal"));
     // A backup of a running member is newer than its directory, and is not worth reading at every check.
@@ -103,8 +104,9 @@ pub(super) async fn find(
     } else {
         String::new()
     };
+    let mounts = mounts(paths);
     let mut arguments = vec![own.as_str(), &log, &since];
-    arguments.extend(mounts(context).into_iter().map(|(source, _)| source));
+    arguments.extend(mounts.iter().map(|(source, _)| source.as_str()));
     let Candidates {
         mut members,
         mut logs,
@@ -137,7 +139,7 @@ pub(super) async fn find(
             Ok(Some(mut other)) => {
                 if other.is_data_directory() {
                     let files = Files::read(machine, manifest.as_slice()).await;
-                    other.correction = correction(process, context, &files, &other.path);
+                    other.correction = correction(process, paths, &files, &other.path);
                 }
                 found.data.push(other);
             }
@@ -222,16 +224,17 @@ async fn has_members(machine: &dyn Machine, data_dir: &str) -> bool {
     matches!(state, Some(DatabaseState::Readable { members, .. }) if !members.is_empty())
 }
 
-fn mounts(context: &ProcessContext) -> Vec<(&str, &str)> {
-    let all = context.mounts.iter().flatten();
-    all.filter_map(|mount| mount["Source"].as_str().zip(mount["Destination"].as_str()))
+/// The path of each mount on the node and in the container.
+fn mounts(paths: &Paths) -> Vec<(String, &str)> {
+    let all = paths.mounts().iter();
+    all.filter_map(|it| Some((paths.on_node(&it.target).ok()?, it.target.as_str())))
         .collect()
 }
 
 /// Finds the one value whose change makes the member use `path`.
 fn correction(
     process: &ProcessObservation,
-    context: &ProcessContext,
+    paths: &Paths,
     manifest: &Files,
     path: &str,
 ) -> Option<Setting> {
@@ -242,10 +245,10 @@ fn correction(
         .and_then(|host| host.setting_places.get("data-dir")?.last().cloned());
     let flag = Setting::new("data-dir", data_dir, place);
     // RKE2 and k3s derive the directory from one of their own.
-    if context.mounts.is_none() {
+    if *paths == Paths::SameAsNode {
         return (!path.ends_with("/server/db/etcd")).then(|| flag.wanting(path));
     }
-    let (mounts, is_pod) = (mounts(context), process.is_kubelet_managed());
+    let (mounts, is_pod) = (mounts(paths), process.is_kubelet_managed());
     if let Some((source, target)) = mounts
         .iter()
         .find(|(source, _)| Path::new(path).starts_with(source))
@@ -261,7 +264,7 @@ fn correction(
         return Some(flag.wanting(&format!(
             "{}{}",
             target.trim_end_matches('/'),
-            path.strip_prefix(source)?
+            path.strip_prefix(source.as_str())?
         )));
     }
     let (source, _) = mounts
