@@ -115,7 +115,7 @@ async fn run(
         ["buffer", length, "--", rest @ ..] => (length.parse().unwrap(), rest),
         ["isolate", _, "--", rest @ ..] | rest => (0, rest),
     };
-    let reads_line = matches!(words, ["exec", program, "contents" | "next-start" | "remains"] if helper::is_inspector(program));
+    let reads_line = matches!(words, ["exec", program, name] if *name != "stay" && helper::is_inspector(program));
     let mut input = Vec::new();
     while (input.len() < length || (reads_line && !input.ends_with(b"\n")))
         && let Some(bytes) = stdin.recv().await

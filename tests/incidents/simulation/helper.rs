@@ -11,7 +11,7 @@ use std::process::Command;
 use std::sync::LazyLock;
 
 use incidents::script::{Disk, Node};
-use machine::requests::{Request, TrialEnd};
+use machine::queries::{CheckStart, FindUnwritable, Query as _, RunTrial, TrialEnd};
 use serde_json::{Value, json};
 
 use crate::simulation::clock;
@@ -154,30 +154,24 @@ impl World {
     fn inspect(&mut self, node: Node, arguments: &[&str], input: &[u8]) -> Output {
         let machine = self.machine(node);
         let mut input = String::from_utf8_lossy(input).into_owned();
-        if arguments == ["next-start"] {
-            match serde_json::from_str(&input).unwrap() {
-                // The settings of a simulated member are always valid, and so are its permissions.
-                Request::Trial(trial) => {
-                    let reached = format!("{} {}", trial.goals[0], machine.release.version());
-                    return Output::of(json!(TrialEnd::Reached(reached)).to_string());
-                }
-                Request::Access { .. } | Request::Sweep(_) => return Output::of("null"),
-                // A simulated database keeps no older transaction, and does not change during the check.
-                Request::Files {
-                    data_dir,
-                    wal_dir,
-                    reads_v2,
-                    ..
-                } => {
-                    input = json!(Request::Files {
-                        data_dir,
-                        wal_dir,
-                        pinned: None,
-                        reads_v2
-                    })
-                    .to_string();
-                }
+        match arguments[0] {
+            // The settings of a simulated member are always valid, and so are its permissions.
+            RunTrial::NAME => {
+                let RunTrial { trial } = serde_json::from_str(&input).unwrap();
+                let reached = format!("{} {}", trial.goals[0], machine.release.version());
+                return Output::of(json!(TrialEnd::Reached(reached)).to_string());
             }
+            FindUnwritable::NAME => return Output::of("null"),
+            // A simulated database keeps no older transaction, and does not change during the check.
+            CheckStart::NAME => {
+                let query = serde_json::from_str(&input).unwrap();
+                input = json!(CheckStart {
+                    pinned: None,
+                    ..query
+                })
+                .to_string();
+            }
+            _ => {}
         }
         let input = below_root(&input, &machine.root);
         let run = || {

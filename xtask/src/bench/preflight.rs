@@ -46,7 +46,7 @@ pub fn run(bench: &mut Harness, megabytes: u64) -> Outcome {
 
     // Looking for the processes this often takes time, so this run is not timed.
     link.take_traffic();
-    let marks = ["next-start", "preflight\0n2"];
+    let marks = ["CheckStart", "RunTrial", "preflight\0n2"];
     let (result, memory) = peak_on_nodes(&marks, Duration::from_millis(10), preflight);
     result?;
     bench.target("peak memory, MB", memory, 100.0);

@@ -3,17 +3,15 @@
 //! Receives a transfer that the inspector compresses. It keeps little more in flight than the link can carry, so
 //! that other requests on the same connection do not wait behind it.
 
+use etcd_inspector::transfer::CREDIT_BYTES;
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
 use flate2::write::GzDecoder;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::RemoteMachine;
 use crate::agent::RemoteProcess;
 
-/// The output that one byte of input allows the inspector to send.
-const CREDIT_BYTES: usize = 16 << 10;
 const MIN_IN_FLIGHT_BYTES: usize = 128 << 10;
 
 pub struct Download {
@@ -25,24 +23,18 @@ pub struct Download {
     credits: usize,
 }
 
-impl RemoteMachine {
-    /// Starts the inspector's `send` or `send-snapshot`.
-    pub async fn download(&self, arguments: &[&str]) -> io::Result<Download> {
-        let inspector = self.inspector_path().await.map_err(io::Error::other)?;
-        Ok(Download {
-            process: self
-                .start(&[&["exec", inspector], arguments].concat())
-                .await?,
+impl Download {
+    pub(crate) fn new(process: RemoteProcess, round_trip: Duration) -> Self {
+        Self {
+            process,
             decoder: GzDecoder::new(Vec::new()),
-            round_trip: self.round_trip(),
+            round_trip,
             began: Instant::now(),
             received_bytes: 0,
             credits: 0,
-        })
+        }
     }
-}
 
-impl Download {
     /// Returns `None` only after gzip's checksum has confirmed the end.
     pub async fn next_part(&mut self) -> io::Result<Option<Vec<u8>>> {
         let rate = self.received_bytes as f64 / self.began.elapsed().as_secs_f64().max(0.001);

@@ -2,86 +2,29 @@
 
 //! Runs the inspector, an embedded program that checks etcd's files on their node. It runs from memory.
 
-use serde::de::DeserializeOwned;
+use etcd_inspector::Query;
+use node_helper::{Command, INPUT};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
 use crate::inspectors::binary_for;
-use crate::requests::Request;
-use crate::{HELPER_INPUT, Machine, RemoteMachine};
+use crate::{Machine, RemoteMachine};
 
 const CANNOT_RUN: &str = "the inspector could not run, or was killed";
 
 impl dyn Machine + '_ {
-    /// Saves time for a later [`Self::inspect`], which reports any failure.
-    pub async fn upload_inspector(&self) {
-        if let Some(remote) = self.remote() {
-            let _ = remote.inspector_path().await;
-        }
+    /// Returns the inspector's answer, or why there is none.
+    pub async fn ask<Q: Query>(&self, query: Q) -> Result<Q::Answer, String> {
+        self.ask_after(Command::default(), query).await
     }
 
-    /// Returns the result of one of the inspector's commands, or why there is none.
-    pub async fn inspect<T: DeserializeOwned>(&self, arguments: &[&str]) -> Result<T, String> {
-        self.inspect_with_input(arguments, &[]).await
+    /// Neither the inspector nor a program that it runs has a network.
+    pub async fn ask_isolated<Q: Query>(&self, query: Q) -> Result<Q::Answer, String> {
+        self.ask_after(Command::isolate("/"), query).await
     }
 
-    /// Only a remote machine passes `input` on.
-    pub async fn inspect_with_input<T: DeserializeOwned>(
-        &self,
-        arguments: &[&str],
-        input: &[u8],
-    ) -> Result<T, String> {
-        self.run_inspector(&[], arguments, input).await
-    }
-
-    /// Returns the inspector's answer to `request`. Neither it nor a program that it runs has a network.
-    pub async fn inspect_next_start<T: DeserializeOwned>(
-        &self,
-        request: &Request,
-    ) -> Result<T, String> {
-        const ISOLATE: [&str; 3] = ["isolate", "/", "--"];
-        let line = serde_json::to_string(request).map_err(|error| error.to_string())? + "\n";
-        // A local inspector is its own input. The request can hold a token, so it is no argument either.
-        #[cfg(unix)]
-        if self.remote().is_none() {
-            let file = tempfile::NamedTempFile::new()
-                .and_then(|file| std::fs::write(&file, &line).map(|()| file));
-            let file = file.map_err(|error| error.to_string())?;
-            return self
-                .run_inspector(
-                    &ISOLATE,
-                    &["next-start", &file.path().to_string_lossy()],
-                    &[],
-                )
-                .await;
-        }
-        self.run_inspector(&ISOLATE, &["next-start"], line.as_bytes())
-            .await
-    }
-
-    /// `before` has commands of the node helper.
-    async fn run_inspector<T: DeserializeOwned>(
-        &self,
-        before: &[&str],
-        arguments: &[&str],
-        input: &[u8],
-    ) -> Result<T, String> {
-        let output = match self.remote() {
-            Some(remote) => {
-                remote
-                    .output(
-                        &[before, &["exec", remote.inspector_path().await?], arguments].concat(),
-                        input,
-                    )
-                    .await
-            }
-            None => {
-                self.run_helper(
-                    &[before, &["exec", HELPER_INPUT], arguments].concat(),
-                    binary_for(self).await?,
-                )
-                .await
-            }
-        };
+    async fn ask_after<Q: Query>(&self, before: Command, query: Q) -> Result<Q::Answer, String> {
+        let line = serde_json::to_string(&query).map_err(|error| error.to_string())? + "\n";
+        let output = self.start_query(before, Q::NAME, line).await;
         let output = output.map_err(|error| error.to_string())?;
         match output.code {
             Some(0) => serde_json::from_slice(&output.stdout).map_err(|error| error.to_string()),
@@ -110,7 +53,7 @@ impl RemoteMachine {
             };
             let length = binary.len().to_string();
             let mut process = self
-                .start(&["buffer", &length, "--", "exec", HELPER_INPUT, "stay"])
+                .start(&["buffer", &length, "--", "exec", INPUT, "stay"])
                 .await
                 .map_err(|error| error.to_string())?;
             // A failure leaves the line without a number.

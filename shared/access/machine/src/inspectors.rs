@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 
 use flate2::bufread::DeflateDecoder;
 
-use crate::Machine;
+use crate::NodeFiles;
 
 /// Each architecture with its deflated binary.
 pub type Embedded = &'static [(&'static str, &'static [u8])];
@@ -43,7 +43,7 @@ pub fn binary(architecture: &str) -> Option<&'static [u8]> {
 }
 
 /// Reads the architecture from the ELF header of a program that runs on the node.
-pub(crate) async fn binary_for(machine: &dyn Machine) -> Result<&'static [u8], String> {
+pub(crate) async fn binary_for(machine: &dyn NodeFiles) -> Result<&'static [u8], String> {
     // These bytes are the little-endian field `e_machine`: EM_X86_64 is 62, EM_AARCH64 is 183.
     let field = machine.read_range("/proc/self/exe", 18, 2).await;
     let binary = match field.map_err(|error| error.to_string())?[..] {

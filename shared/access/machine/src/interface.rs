@@ -10,44 +10,18 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use docker_client::{Engine, TunnelStream};
 use etcd_api::Stream;
-use jiff::Timestamp;
+use etcd_inspector::transfer::Source;
+use node_helper::{Command, Outcome};
+
+use crate::{Download, NodeFiles};
 
 /// The node helper's process name, used to find a helper that holds etcd's database lock.
 pub const HELPER_NAME: &str = "kubectl-etcd-node-helper";
-/// The path at which the node helper reads the input of [`Machine::run_helper`].
-pub const HELPER_INPUT: &str = "/proc/self/fd/0";
-/// The limit of `read_text`. It is the kubelet's limit for a manifest, and our other files are far smaller.
-const MAX_FILE_BYTES: u64 = 10 << 20;
 const DOCKER_SOCKET: &str = "/var/run/docker.sock";
 
-/// A Linux machine. Paths are absolute and are strings, because the workstation may run Windows.
-///
-/// No call has a deadline of its own. Dropping a call kills the process that it started. Once the
-/// connection is lost, every call fails: an error never means that a file or process is absent,
-/// unless its kind is `NotFound`.
+/// A node that also runs programs and opens connections.
 #[async_trait]
-pub trait Machine: Send + Sync {
-    /// Returns `this machine` or `ssh://USER@HOST`.
-    fn name(&self) -> &str;
-
-    /// Whether this program runs on the machine.
-    fn is_local(&self) -> bool;
-
-    /// Fails once the connection is lost. Call it after a series of reads whose errors were ignored.
-    fn check_connection(&self) -> io::Result<()>;
-
-    /// Reads up to `limit` bytes of a file, starting at `offset`.
-    async fn read_range(&self, path: &str, offset: u64, limit: u64) -> io::Result<Vec<u8>>;
-
-    /// Returns a file's metadata, following symbolic links.
-    async fn metadata(&self, path: &str) -> io::Result<Metadata>;
-
-    /// Lists the names in a directory, sorted.
-    async fn list(&self, directory: &str) -> io::Result<Vec<String>>;
-
-    /// Resolves the symbolic links in a path.
-    async fn real_path(&self, path: &str) -> io::Result<String>;
-
+pub trait Machine: NodeFiles {
     /// Returns the sorted ids of the processes that were started under one of these file names.
     async fn process_ids(&self, programs: &[&str]) -> io::Result<Vec<u32>>;
 
@@ -58,26 +32,52 @@ pub trait Machine: Send + Sync {
     /// Opens a connection from the machine. Host names are resolved there.
     async fn connect(&self, socket: Socket<'_>) -> io::Result<Box<dyn Stream>>;
 
-    /// Runs the node helper, which can read `input` at [`HELPER_INPUT`].
-    async fn run_helper(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput>;
+    async fn run_helper(&self, command: &Command) -> io::Result<CommandOutput>;
 
     /// Starts the node helper so that it outlives this program, and returns its first line.
     async fn detach_helper(&self, arguments: &[&str]) -> io::Result<String>;
 
-    /// Returns the connection, if the machine is reached through one.
-    fn remote(&self) -> Option<&crate::RemoteMachine> {
-        None
+    /// Checks that the helper may start a copy of itself, which fapolicyd's default rules forbid.
+    /// A repair needs that copy to lock the database, and must find out before it stops etcd.
+    async fn check_detach(&self) -> io::Result<()> {
+        Ok(())
     }
+
+    /// Saves time for a later query, which reports any failure.
+    async fn upload_inspector(&self) {}
+
+    /// Runs `before`, and then gives the inspector the query called `name`.
+    async fn start_query(
+        &self,
+        before: Command,
+        name: &str,
+        line: String,
+    ) -> io::Result<CommandOutput>;
+
+    /// Receives a file or a snapshot in compressed form.
+    async fn download(&self, _: &Source) -> io::Result<Download> {
+        Err(io::Error::other("the node is this machine"))
+    }
+
+    /// The same machine, without a [`ReadPlan`](crate::ReadPlan) that would give an earlier result again.
+    fn uncached(&self) -> &dyn Machine;
 }
 
 impl dyn Machine + '_ {
-    /// Reads a whole text file of at most 10 MiB.
-    pub async fn read_text(&self, path: &str) -> io::Result<String> {
-        let bytes = self.read_range(path, 0, MAX_FILE_BYTES + 1).await?;
-        if bytes.len() as u64 > MAX_FILE_BYTES {
-            return Err(io::ErrorKind::FileTooLarge.into());
-        }
-        Ok(String::from_utf8_lossy_owned(bytes))
+    /// Returns what a command prints. Fails unless it succeeds.
+    pub async fn call(&self, command: &Command) -> io::Result<Vec<u8>> {
+        self.run_helper(command).await?.into_stdout()
+    }
+
+    pub async fn space(&self, path: &str) -> io::Result<Space> {
+        let stdout = self.call(&Command::space(path)).await?;
+        Ok(serde_json::from_slice(&stdout)?)
+    }
+
+    /// Unlike [`NodeFiles::metadata`], this follows no symbolic link.
+    pub async fn stat(&self, path: &str) -> io::Result<node_helper::Stat> {
+        let stdout = self.call(&Command::stat(path)).await?;
+        Ok(serde_json::from_slice(&stdout)?)
     }
 
     /// Resolves a host name on the machine with `getent`, because the helper has no resolver.
@@ -92,18 +92,6 @@ impl dyn Machine + '_ {
             .collect();
         addresses.dedup();
         Ok(addresses)
-    }
-
-    /// The time to add to the timeout of a series of requests, which may include the upload of the inspector.
-    pub fn link_allowance(&self) -> std::time::Duration {
-        self.remote()
-            .map(|it| it.round_trip() * 40)
-            .unwrap_or_default()
-    }
-
-    /// Whether the path is known to exist.
-    pub async fn exists(&self, path: &str) -> bool {
-        self.metadata(path).await.is_ok()
     }
 
     /// Reads the entries of `/proc/PID/cmdline` or `/proc/PID/environ`. An error gives an empty list.
@@ -144,45 +132,36 @@ pub enum Socket<'a> {
     Unix(&'a str),
 }
 
-/// The part of stat(2) that callers need.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Deserialize)]
-pub struct Metadata {
-    pub size_bytes: u64,
-    pub(super) mode: u32,
-    pub(super) modified_seconds: i64,
-    pub(super) modified_nanoseconds: i32,
-    pub(super) changed_seconds: i64,
-}
-
-impl Metadata {
-    /// Whether the file type (`S_IFMT`) is that of a regular file (`S_IFREG`).
-    pub fn is_file(&self) -> bool {
-        self.mode & 0o170_000 == 0o100_000
-    }
-
-    pub fn is_directory(&self) -> bool {
-        self.mode & 0o170_000 == 0o040_000
-    }
-
-    pub fn is_executable(&self) -> bool {
-        self.is_file() && self.mode & 0o111 != 0
-    }
-
-    /// When the file was last written, by the machine's clock.
-    pub fn modified(&self) -> Timestamp {
-        Timestamp::new(self.modified_seconds, self.modified_nanoseconds).unwrap_or_default()
-    }
-
-    /// When the file was last created, written or renamed, rounded down to the second.
-    pub fn changed(&self) -> Timestamp {
-        Timestamp::from_second(self.changed_seconds).unwrap_or_default()
-    }
-}
-
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommandOutput {
     /// `None` if the process was killed, in which case the output may be incomplete.
     pub code: Option<i32>,
     pub stdout: Vec<u8>,
     pub stderr: Vec<u8>,
+}
+
+impl CommandOutput {
+    /// Interprets the output of the node helper.
+    pub(crate) fn into_stdout(self) -> io::Result<Vec<u8>> {
+        match self.code {
+            Some(0) => Ok(self.stdout),
+            // The commands that print raw bytes report a failure on stderr.
+            _ if self.stderr.is_empty() => Err(parse_failure(&self.stdout)),
+            _ => Err(parse_failure(&self.stderr)),
+        }
+    }
+}
+
+pub(crate) fn parse_failure(output: &[u8]) -> io::Error {
+    match node_helper::parse(&String::from_utf8_lossy(output)).as_deref() {
+        Ok([.., Outcome::Failed { errno, .. }]) => node_helper::linux_error(*errno),
+        _ => io::Error::other("the node helper was killed, or is from another release"),
+    }
+}
+
+#[derive(Clone, Copy, Debug, serde::Deserialize)]
+pub struct Space {
+    /// For users other than root.
+    pub free_bytes: u64,
+    pub total_bytes: u64,
 }

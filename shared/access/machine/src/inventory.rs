@@ -2,6 +2,7 @@
 
 //! Takes the inventory of a data directory on a node.
 
+use etcd_inspector::TakeInventory;
 use std::io;
 
 use etcd_files::inventory::{Disk, Inventory, Scope, Stat};
@@ -11,9 +12,11 @@ use crate::Machine;
 impl dyn Machine + '_ {
     /// The inspector needs one round trip. Without it, each file needs several.
     pub async fn inventory(&self, scope: &Scope) -> io::Result<Inventory> {
-        if self.remote().is_some()
-            && let Ok(inventory) = self
-                .inspect(&["inventory", &serde_json::to_string(scope)?])
+        if !self.is_local()
+            && let Ok(Some(inventory)) = self
+                .ask(TakeInventory {
+                    scope: scope.clone(),
+                })
                 .await
         {
             return Ok(inventory);
@@ -44,7 +47,7 @@ impl Disk for &(dyn Machine + '_) {
     }
 
     async fn real_path(&self, path: &str) -> io::Result<String> {
-        Machine::real_path(*self, path).await
+        crate::NodeFiles::real_path(*self, path).await
     }
 
     async fn read(&self, path: &str, offset: u64, limit: u64) -> io::Result<Vec<u8>> {

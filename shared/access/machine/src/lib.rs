@@ -7,6 +7,7 @@ mod agent;
 pub mod container;
 pub mod cri;
 mod download;
+mod files;
 mod inspect;
 pub mod inspectors;
 mod interface;
@@ -15,8 +16,6 @@ mod inventory;
 mod local;
 mod read_plan;
 mod remote;
-#[path = "../../../on-node/inspector/program/src/requests.rs"]
-pub mod requests;
 pub mod ssh;
 mod stand_in;
 pub mod systemd;
@@ -28,12 +27,14 @@ mod version;
 use std::sync::Arc;
 
 pub use download::Download;
-pub use interface::{CommandOutput, HELPER_INPUT, HELPER_NAME, Machine, Metadata, Socket};
+pub use etcd_inspector as queries;
+pub use files::{Link, Metadata, NodeFiles};
+pub use interface::{CommandOutput, HELPER_NAME, Machine, Socket, Space};
 #[cfg(target_os = "linux")]
 pub use local::LocalMachine;
 use node_helper::HelperSource;
 pub use read_plan::ReadPlan;
-pub use remote::{RemoteMachine, SLOW_ROUND_TRIP, connect_to_agent};
+pub use remote::{RemoteMachine, connect_to_agent};
 pub use stand_in::{StandIn, install_stand_in, runtime};
 pub use version::long_version;
 

@@ -19,7 +19,8 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::process::Command;
 use tokio::sync::OnceCell;
 
-use super::interface::{CommandOutput, HELPER_NAME, Machine, Metadata, Socket};
+use super::interface::{CommandOutput, HELPER_NAME, Machine, Socket};
+use crate::{Link, Metadata, NodeFiles};
 
 /// The machine that this program runs on, with the rights of its user.
 pub struct LocalMachine {
@@ -66,7 +67,7 @@ impl LocalMachine {
 }
 
 #[async_trait]
-impl Machine for LocalMachine {
+impl NodeFiles for LocalMachine {
     fn name(&self) -> &str {
         "this machine"
     }
@@ -110,6 +111,13 @@ impl Machine for LocalMachine {
         Ok(fs::canonicalize(self.path(path))?.display().to_string())
     }
 
+    fn link(&self) -> Link {
+        Link::default()
+    }
+}
+
+#[async_trait]
+impl Machine for LocalMachine {
     async fn process_ids(&self, programs: &[&str]) -> io::Result<Vec<u32>> {
         let mut ids = Vec::new();
         for name in self.list("/proc").await? {
@@ -144,7 +152,28 @@ impl Machine for LocalMachine {
         })
     }
 
-    async fn run_helper(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
+    fn uncached(&self) -> &dyn Machine {
+        self
+    }
+
+    async fn start_query(
+        &self,
+        before: node_helper::Command,
+        name: &str,
+        line: String,
+    ) -> io::Result<CommandOutput> {
+        // The inspector runs from its input. A query can hold a token, so it is no argument either.
+        let binary = crate::inspectors::binary_for(self)
+            .await
+            .map_err(io::Error::other)?;
+        let command =
+            node_helper::Command::exec(&[node_helper::INPUT, name, &binary.len().to_string()]);
+        self.run_helper(&before.then(command.with_input([binary, line.as_bytes()].concat())))
+            .await
+    }
+
+    async fn run_helper(&self, command: &node_helper::Command) -> io::Result<CommandOutput> {
+        let (arguments, input) = (&command.words()[..], command.input().unwrap_or_default());
         let mut stdin = File::from(memfd_create("input", MemfdFlags::CLOEXEC)?);
         stdin.write_all(input)?;
         stdin.rewind()?;

@@ -6,6 +6,8 @@
 //! every node. A [`ReadPlan`] remembers them, and sends them all at the start of the next inspection. Results are
 //! never kept from one inspection to the next, so a wrong guess only costs a request.
 
+use etcd_inspector::transfer::Source;
+use node_helper::Command;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,7 +17,7 @@ use etcd_api::Stream;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared, join_all};
 
-use crate::{CommandOutput, Machine, Metadata, RemoteMachine, Socket};
+use crate::{CommandOutput, Download, Link, Machine, Metadata, NodeFiles, Socket};
 
 /// Leaves half of the agent's channels for other requests.
 const MAX_EARLY_REQUESTS: usize = 64;
@@ -53,7 +55,7 @@ impl ReadPlan {
         machine: &Arc<dyn Machine>,
         inspection: impl AsyncFnOnce(&Arc<dyn Machine>) -> T,
     ) -> T {
-        if machine.remote().is_none() {
+        if machine.is_local() {
             return inspection(machine).await;
         }
         let reads = Arc::new(Reads {
@@ -169,17 +171,13 @@ macro_rules! get {
 }
 
 #[async_trait]
-impl Machine for Reads {
+impl NodeFiles for Reads {
     fn name(&self) -> &str {
         self.machine.name()
     }
 
     fn is_local(&self) -> bool {
         false
-    }
-
-    fn remote(&self) -> Option<&RemoteMachine> {
-        self.machine.remote()
     }
 
     fn check_connection(&self) -> io::Result<()> {
@@ -202,6 +200,13 @@ impl Machine for Reads {
         get!(self, Request::RealPath(path.to_owned()), Path)
     }
 
+    fn link(&self) -> Link {
+        self.machine.link()
+    }
+}
+
+#[async_trait]
+impl Machine for Reads {
     async fn process_ids(&self, programs: &[&str]) -> io::Result<Vec<u32>> {
         get!(self, Request::Processes(own(programs)), Ids)
     }
@@ -214,8 +219,33 @@ impl Machine for Reads {
         self.machine.connect(socket).await
     }
 
-    async fn run_helper(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
-        self.machine.run_helper(arguments, input).await
+    async fn run_helper(&self, command: &Command) -> io::Result<CommandOutput> {
+        self.machine.run_helper(command).await
+    }
+
+    async fn check_detach(&self) -> io::Result<()> {
+        self.machine.check_detach().await
+    }
+
+    async fn upload_inspector(&self) {
+        self.machine.upload_inspector().await;
+    }
+
+    async fn start_query(
+        &self,
+        before: Command,
+        name: &str,
+        line: String,
+    ) -> io::Result<CommandOutput> {
+        self.machine.start_query(before, name, line).await
+    }
+
+    async fn download(&self, source: &Source) -> io::Result<Download> {
+        self.machine.download(source).await
+    }
+
+    fn uncached(&self) -> &dyn Machine {
+        self.machine.uncached()
     }
 
     async fn detach_helper(&self, arguments: &[&str]) -> io::Result<String> {

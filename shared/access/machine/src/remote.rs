@@ -3,6 +3,7 @@
 //! Implements [`Machine`] for a remote node. Each call becomes a command of the node helper, which
 //! runs there as root, as an *agent*: a process that serves many commands over one stream.
 
+use etcd_inspector::transfer::Source;
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -19,20 +20,17 @@ use tokio::process::Child;
 use tokio::sync::OnceCell;
 
 use super::agent::{Agent, RemoteProcess};
-use super::interface::{CommandOutput, HELPER_NAME, Machine, Metadata, Socket};
+use super::interface::{CommandOutput, HELPER_NAME, Machine, Socket, parse_failure};
+use crate::{Download, Link, Metadata, NodeFiles};
 
 const PATH: &str =
     "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/bin:/snap/bin";
 const MAX_GREETING_BYTES: u64 = 500;
 const NO_INPUT: &[u8] = &[];
 
-/// From this round trip on, saving bytes is worth more than the time that it takes.
-pub const SLOW_ROUND_TRIP: Duration = Duration::from_millis(15);
-
 pub struct RemoteMachine {
     /// The shortest time that a request has taken.
     round_trip_microseconds: AtomicU64,
-    download_rate: OnceCell<Option<f64>>,
     /// The path of the uploaded inspector and the process that keeps it in memory, or why it cannot run.
     pub(super) inspector: OnceCell<Result<(String, RemoteProcess), String>>,
     name: String,
@@ -52,48 +50,8 @@ impl RemoteMachine {
             can_detach: OnceCell::new_with(ssh.is_none().then_some(())),
             _ssh: ssh,
             round_trip_microseconds: AtomicU64::new(u64::MAX),
-            download_rate: OnceCell::new(),
             inspector: OnceCell::new(),
         }
-    }
-
-    /// Zero until a request has been answered.
-    pub fn round_trip(&self) -> Duration {
-        match self.round_trip_microseconds.load(Ordering::Relaxed) {
-            u64::MAX => Duration::ZERO,
-            time => Duration::from_micros(time),
-        }
-    }
-
-    /// Completes when the node has answered a request that touches no disk.
-    pub async fn ping(&self) -> io::Result<()> {
-        self.query(&["version"]).await.map(drop)
-    }
-
-    /// The bytes per second, if they were measured.
-    pub fn download_rate(&self) -> Option<f64> {
-        *self.download_rate.get()?
-    }
-
-    pub async fn measure_download_rate(&self) {
-        self.download_rate
-            .get_or_init(async || {
-                let began = Instant::now();
-                let bytes = self
-                    .read_range("/dev/urandom", 0, 512 << 10)
-                    .await
-                    .ok()?
-                    .len();
-                Some(
-                    bytes as f64
-                        / began
-                            .elapsed()
-                            .saturating_sub(self.round_trip())
-                            .as_secs_f64()
-                            .max(0.001),
-                )
-            })
-            .await;
     }
 
     fn connection_lost_error(&self) -> io::Error {
@@ -136,15 +94,6 @@ impl RemoteMachine {
         Ok(output)
     }
 
-    /// Checks that the helper may start a copy of itself, which fapolicyd's default rules forbid.
-    /// A repair needs that copy to lock the database, and must find out before it stops etcd.
-    pub async fn check_detach(&self) -> io::Result<()> {
-        self.can_detach
-            .get_or_try_init(|| self.try_detach())
-            .await
-            .copied()
-    }
-
     async fn try_detach(&self) -> io::Result<()> {
         let output = self
             .output(&["detach", HELPER_NAME, "version"], NO_INPUT)
@@ -162,11 +111,7 @@ impl RemoteMachine {
 
     /// Runs a helper command and returns its stdout. Fails unless the exit code is 0.
     async fn query(&self, arguments: &[&str]) -> io::Result<Vec<u8>> {
-        let output = self.output(arguments, NO_INPUT).await?;
-        match output.code {
-            Some(0) => Ok(output.stdout),
-            _ => Err(parse_failure(&output.stderr)),
-        }
+        self.output(arguments, NO_INPUT).await?.into_stdout()
     }
 
     async fn query_names(&self, arguments: &[&str]) -> io::Result<Vec<String>> {
@@ -188,13 +133,9 @@ impl RemoteMachine {
 }
 
 #[async_trait]
-impl Machine for RemoteMachine {
+impl NodeFiles for RemoteMachine {
     fn name(&self) -> &str {
         &self.name
-    }
-
-    fn remote(&self) -> Option<&Self> {
-        Some(self)
     }
 
     fn is_local(&self) -> bool {
@@ -228,6 +169,17 @@ impl Machine for RemoteMachine {
         String::from_utf8(self.query(&["real-path", path]).await?).map_err(io::Error::other)
     }
 
+    fn link(&self) -> Link {
+        let round_trip = match self.round_trip_microseconds.load(Ordering::Relaxed) {
+            u64::MAX => Duration::ZERO,
+            time => Duration::from_micros(time),
+        };
+        Link { round_trip }
+    }
+}
+
+#[async_trait]
+impl Machine for RemoteMachine {
     async fn process_ids(&self, programs: &[&str]) -> io::Result<Vec<u32>> {
         let arguments = [&["processes"], programs].concat();
         let names = self.query_names(&arguments).await?;
@@ -259,7 +211,42 @@ impl Machine for RemoteMachine {
         Err(last_error)
     }
 
-    async fn run_helper(&self, arguments: &[&str], input: &[u8]) -> io::Result<CommandOutput> {
+    fn uncached(&self) -> &dyn Machine {
+        self
+    }
+
+    async fn check_detach(&self) -> io::Result<()> {
+        self.can_detach
+            .get_or_try_init(|| self.try_detach())
+            .await
+            .copied()
+    }
+
+    async fn upload_inspector(&self) {
+        let _ = self.inspector_path().await;
+    }
+
+    async fn start_query(
+        &self,
+        before: node_helper::Command,
+        name: &str,
+        line: String,
+    ) -> io::Result<CommandOutput> {
+        let inspector = self.inspector_path().await.map_err(io::Error::other)?;
+        let command = before.then(node_helper::Command::exec(&[inspector, name]));
+        self.output(&command.words(), line.as_bytes()).await
+    }
+
+    async fn download(&self, source: &Source) -> io::Result<Download> {
+        let inspector = self.inspector_path().await.map_err(io::Error::other)?;
+        let mut process = self.start(&["exec", inspector, "send"]).await?;
+        let line = serde_json::to_string(source)? + "\n";
+        process.stdio.write_all(line.as_bytes()).await?;
+        Ok(Download::new(process, self.link().round_trip))
+    }
+
+    async fn run_helper(&self, command: &node_helper::Command) -> io::Result<CommandOutput> {
+        let (arguments, input) = (&command.words()[..], command.input().unwrap_or_default());
         // `buffer` reads all input first, so that a lost connection cannot leave half a file.
         let length = input.len().to_string();
         let arguments = [&["buffer", &length, "--"], arguments].concat();
@@ -273,13 +260,6 @@ impl Machine for RemoteMachine {
         BufReader::new(process.stdio).read_line(&mut line).await?;
         self.check_connection()?;
         Ok(line)
-    }
-}
-
-fn parse_failure(stderr: &[u8]) -> io::Error {
-    match node_helper::parse(&String::from_utf8_lossy(stderr)).as_deref() {
-        Ok([Outcome::Failed { errno, .. }]) => node_helper::linux_error(*errno),
-        _ => io::Error::other("the node helper was killed"),
     }
 }
 

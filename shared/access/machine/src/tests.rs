@@ -16,7 +16,7 @@ use tokio::net::{TcpListener, UnixListener};
 
 use super::agent::Agent;
 use super::remote::RemoteMachine;
-use super::{HELPER_INPUT, HELPER_NAME, LocalMachine, Machine, Socket};
+use super::{HELPER_NAME, LocalMachine, Machine, NodeFiles as _, Socket};
 
 async fn remote() -> RemoteMachine {
     let binary = HelperSource::default().load_binary(std::env::consts::ARCH);
@@ -59,8 +59,10 @@ async fn files_are_written_listed_and_read() {
             machine.metadata(&link).await.unwrap_err().kind(),
             ErrorKind::NotFound
         );
-        let write = ["write", &file, "--from", HELPER_INPUT];
-        machine.run_helper(&write, &large_payload()).await.unwrap();
+        machine
+            .call(&node_helper::Command::write(&file, large_payload()))
+            .await
+            .unwrap();
         assert!(machine.read_range(&link, 0, u64::MAX).await.unwrap() == large_payload());
         assert_eq!(machine.list(&root).await.unwrap(), ["a file", "link"]);
         assert_eq!(machine.real_path(&link).await.unwrap(), file);

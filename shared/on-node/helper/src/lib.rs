@@ -2,6 +2,7 @@
 
 //! Embeds the helper binary from `program/`, and parses its output. The caller runs it on a node.
 
+mod command;
 mod embedded;
 #[path = "../program/src/frames.rs"]
 pub mod frames;
@@ -9,7 +10,8 @@ mod output;
 mod requests;
 mod source;
 
+pub use command::{Command, INPUT};
 pub use embedded::{Architecture, binary};
-pub use output::{Kind, Outcome, Stat, UnexpectedLine, linux_error, parse, read_content};
+pub use output::{Kind, Outcome, Reply, Stat, UnexpectedLine, linux_error, parse};
 pub use requests::encode_arguments;
 pub use source::HelperSource;

@@ -245,34 +245,54 @@ fn parse_line(line: &str) -> Result<Outcome, UnexpectedLine> {
     serde_json::from_str(line).map_err(|_| unexpected())
 }
 
-/// Joins the chunks that `read` or `head` printed for `file`. Returns `None` if the file is absent
-/// or the output is incomplete.
-pub fn read_content(outcomes: &[Outcome], file: &str) -> Option<Vec<u8>> {
-    let mut content = Vec::new();
-    for outcome in outcomes {
-        match outcome {
-            Outcome::Part { path, hex } if path == file => {
-                for pair in hex.as_bytes().chunks(2) {
-                    let text = std::str::from_utf8(pair).ok()?;
-                    content.push(u8::from_str_radix(text, 16).ok()?);
-                }
-            }
-            Outcome::Read {
-                path,
-                bytes,
-                absent: false,
-            }
-            | Outcome::Head {
-                path,
-                bytes,
-                absent: false,
-            } if path == file => {
-                return (u64::try_from(content.len()) == Ok(*bytes)).then_some(content);
-            }
-            _ => {}
-        }
+/// The answers in the helper's output.
+pub trait Reply {
+    /// `None` if the command failed, or was not reached.
+    fn stat(&self, path: &str) -> Option<&Stat>;
+
+    fn kind(&self, path: &str) -> Option<Kind> {
+        Some(self.stat(path)?.kind)
     }
-    None
+
+    /// Joins the chunks that `read` or `head` printed. `None` if the file is absent or the output is incomplete.
+    fn content(&self, file: &str) -> Option<Vec<u8>>;
+}
+
+impl Reply for [Outcome] {
+    fn stat(&self, path: &str) -> Option<&Stat> {
+        self.iter().find_map(|line| match line {
+            Outcome::Stat(stat) if stat.path == path => Some(stat),
+            _ => None,
+        })
+    }
+
+    fn content(&self, file: &str) -> Option<Vec<u8>> {
+        let mut content = Vec::new();
+        for outcome in self {
+            match outcome {
+                Outcome::Part { path, hex } if path == file => {
+                    for pair in hex.as_bytes().chunks(2) {
+                        let text = std::str::from_utf8(pair).ok()?;
+                        content.push(u8::from_str_radix(text, 16).ok()?);
+                    }
+                }
+                Outcome::Read {
+                    path,
+                    bytes,
+                    absent: false,
+                }
+                | Outcome::Head {
+                    path,
+                    bytes,
+                    absent: false,
+                } if path == file => {
+                    return (u64::try_from(content.len()) == Ok(*bytes)).then_some(content);
+                }
+                _ => {}
+            }
+        }
+        None
+    }
 }
 
 /// Converts a node's error number, which would mean something else on macOS and Windows.

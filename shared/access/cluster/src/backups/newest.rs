@@ -2,6 +2,7 @@
 
 //! Checks the newest backup for `preflight`. A backup on a node is read there.
 
+use machine::queries::{CheckDatabase, ReadProfile};
 use std::path::Path;
 
 use archive::TemporarySnapshot;
@@ -157,9 +158,10 @@ async fn read(
 ) -> Result<(DatabaseSummary, Option<Profile>), String> {
     let unpacked = opened?;
     if let Some(node) = file.node.as_ref().filter(|it| !it.is_local()) {
-        let summary: DatabaseSummary = node.inspect(&["database", &file.path]).await?;
+        let path = || (&file.path).into();
+        let summary = node.ask(CheckDatabase { path: path() }).await?;
         let profile = if summary.is_sound {
-            node.inspect(&["profile", &file.path]).await?
+            node.ask(ReadProfile { path: path() }).await?
         } else {
             None
         };

@@ -2,6 +2,9 @@
 
 //! Compares files. Those on a node are read there, and only digests and names leave it.
 
+use machine::queries::{
+    FindLogGap, FindRemains, Query, ReadKeyGroups, ReadKeys, ReadObjects, ReadOutline, ReadOverlap,
+};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,13 +12,12 @@ use std::time::Duration;
 use base::error::ShownError;
 use diff_report::{Difference, Side};
 use etcd_files::contents::{
-    Contents, Depth, KeyGroups, KeyMeasure, Keys, Location, LogGap, Outline, Overlap, Query,
+    Contents, Depth, KeyGroups, KeyMeasure, Keys, Location, LogGap, Outline, Overlap,
 };
 use kube_objects::remains::{Remains, Search};
 use kube_objects::{Extract, Selection};
 use machine::Machine;
 use recovery::containment::{Circumstances, Containment, Judgement, judge};
-use serde::de::DeserializeOwned;
 use tokio::sync::OnceCell;
 
 /// Enough for the largest database on a slow disk.
@@ -62,8 +64,11 @@ impl StoredData {
     }
 
     pub async fn outline(&self, depth: Depth) -> Result<Outline, ShownError> {
-        self.ask(|| Query::Outline(depth), |contents| contents.outline(depth))
-            .await
+        self.compare(
+            |location| ReadOutline { location, depth },
+            |contents| contents.outline(depth),
+        )
+        .await
     }
 
     /// Judges whether this data, of which `outline` was taken, is contained in `kept`. If anything suggests a
@@ -99,34 +104,30 @@ impl StoredData {
     }
 
     async fn own_overlap(&self, outline: &Outline) -> Result<Overlap, ShownError> {
-        self.ask(
-            || Query::Overlap(Box::new(outline.clone())),
+        self.compare(
+            |location| ReadOverlap {
+                location,
+                with: outline.clone(),
+            },
             |contents| contents.overlap(outline),
         )
         .await
     }
 
     pub async fn log_gap(&self) -> Result<Option<LogGap>, ShownError> {
-        self.ask(|| Query::LogGap, Contents::log_gap).await
+        self.compare(|location| FindLogGap { location }, Contents::log_gap)
+            .await
     }
 
     /// Unlike a comparison, this fetches values.
     pub async fn extract(&self, selection: &Selection) -> Result<Extract, ShownError> {
-        let request = (self.location.clone(), selection.clone());
-        let read = match &self.machine {
-            Some(machine) if machine.remote().is_some() => {
-                machine
-                    .inspect(&["objects", &serde_json::json!(request).to_string()])
-                    .await
-            }
-            _ => {
-                let read =
-                    tokio::task::spawn_blocking(move || Extract::read(&request.0, &request.1))
-                        .await;
-                read.unwrap_or_else(|error| Err(error.into()))
-                    .map_err(|error| error.to_string())
-            }
-        };
+        let (location, selection) = (self.location.clone(), selection.clone());
+        let read = self
+            .ask(ReadObjects {
+                location,
+                selection,
+            })
+            .await;
         read.map_err(|cause| {
             ShownError::failed(format!("cannot read the objects in {}", self.name)).caused_by(cause)
         })
@@ -134,25 +135,8 @@ impl StoredData {
 
     /// This fetches values too.
     pub async fn remains(&self, search: &Search) -> Result<Remains, ShownError> {
-        let request = (self.location.clone(), search.clone());
-        let read = match &self.machine {
-            Some(machine) if machine.remote().is_some() => {
-                let line = format!("{}\n", serde_json::json!(request));
-                let answer = tokio::time::timeout(
-                    TIMEOUT,
-                    machine.inspect_with_input(&["remains"], line.as_bytes()),
-                )
-                .await;
-                answer.unwrap_or_else(|error| Err(error.to_string()))
-            }
-            _ => {
-                let read =
-                    tokio::task::spawn_blocking(move || Remains::read(&request.0, &request.1))
-                        .await;
-                read.unwrap_or_else(|error| Err(error.into()))
-                    .map_err(|error| error.to_string())
-            }
-        };
+        let (location, search) = (self.location.clone(), search.clone());
+        let read = self.ask(FindRemains { location, search }).await;
         read.map_err(|cause| {
             ShownError::failed(format!("cannot search the files of {}", self.name)).caused_by(cause)
         })
@@ -183,7 +167,8 @@ impl StoredData {
     }
 
     pub(super) async fn key_groups(&self) -> Result<KeyGroups, ShownError> {
-        self.ask(|| Query::KeyGroups, Contents::key_groups).await
+        self.compare(|location| ReadKeyGroups { location }, Contents::key_groups)
+            .await
     }
 
     pub(super) async fn keys(
@@ -191,41 +176,50 @@ impl StoredData {
         groups: Option<&[u16]>,
         measure: KeyMeasure,
     ) -> Result<Keys, ShownError> {
-        self.ask(
-            || Query::Keys(groups.map(Vec::from), measure),
+        self.compare(
+            |location| ReadKeys {
+                location,
+                groups: groups.map(Vec::from),
+                measure,
+            },
             |contents| contents.keys(groups, measure),
         )
         .await
     }
 
-    async fn ask<T: DeserializeOwned>(
+    fn node(&self) -> Option<&dyn Machine> {
+        self.machine.as_deref().filter(|it| !it.is_local())
+    }
+
+    async fn ask<Q: Query>(&self, query: Q) -> Result<Q::Answer, String> {
+        if let Some(node) = self.node() {
+            let answer = tokio::time::timeout(TIMEOUT, node.ask(query)).await;
+            return answer.unwrap_or_else(|error| Err(error.to_string()));
+        }
+        let answer = tokio::task::spawn_blocking(|| query.answer()).await;
+        answer
+            .unwrap_or_else(|error| Err(error.into()))
+            .map_err(|error| error.to_string())
+    }
+
+    /// A comparison asks several times, so it keeps the contents of local files.
+    async fn compare<Q: Query>(
         &self,
-        query: impl FnOnce() -> Query,
-        answer: impl FnOnce(&Contents) -> T,
-    ) -> Result<T, ShownError> {
+        query: impl FnOnce(Location) -> Q,
+        answer: impl FnOnce(&Contents) -> Q::Answer,
+    ) -> Result<Q::Answer, ShownError> {
         let failed = |cause: String| {
             ShownError::unknown(format!("cannot read the data of {}", self.name)).caused_by(cause)
         };
-        let Some(machine) = self
-            .machine
-            .as_ref()
-            .filter(|machine| machine.remote().is_some())
-        else {
-            let read = async || {
-                let location = self.location.clone();
-                let contents = tokio::task::spawn_blocking(move || Contents::read(&location)).await;
-                Ok::<_, ShownError>(contents.map_err(|error| failed(error.to_string()))??)
-            };
-            return Ok(answer(self.contents.get_or_try_init(read).await?));
+        let location = self.location.clone();
+        if self.node().is_some() {
+            return self.ask(query(location)).await.map_err(failed);
+        }
+        let read = async || {
+            let contents = tokio::task::spawn_blocking(move || Contents::read(&location)).await;
+            Ok::<_, ShownError>(contents.map_err(|error| failed(error.to_string()))??)
         };
-        let mut line = serde_json::to_vec(&(&self.location, query()))
-            .map_err(|error| failed(error.to_string()))?;
-        line.push(b'\n');
-        let answer =
-            tokio::time::timeout(TIMEOUT, machine.inspect_with_input(&["contents"], &line)).await;
-        answer
-            .unwrap_or_else(|error| Err(error.to_string()))
-            .map_err(failed)
+        Ok(answer(self.contents.get_or_try_init(read).await?))
     }
 }
 

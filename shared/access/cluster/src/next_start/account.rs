@@ -3,7 +3,7 @@
 //! Resolves the user that runs etcd to its ids.
 
 use machine::Machine;
-use machine::requests::Account;
+use machine::queries::Account;
 use machine::systemd::Unit;
 
 pub(super) enum Lookup {

@@ -9,7 +9,7 @@ use diagnosis::preflight::Part;
 use etcd_api::{Dialer, Endpoint, EtcdClient, EtcdError, PinnedTransaction};
 use etcd_files::StartCheck;
 use machine::Machine;
-use machine::requests::{Account, Request};
+use machine::queries::{Account, CheckStart, FindUnwritable};
 use model::{Break, DataDirectories, StartFault};
 
 use super::Horizon;
@@ -37,8 +37,8 @@ impl Examination<'_> {
         let who = user
             .as_ref()
             .map_or_else(|| "etcd".to_owned(), |it| format!("the user {}", it.user));
-        let found: Result<Option<(String, String)>, _> = machine
-            .inspect_next_start(&Request::Access {
+        let found = machine
+            .ask_isolated(FindUnwritable {
                 user,
                 directories: paths,
             })
@@ -117,13 +117,13 @@ impl Examination<'_> {
         directories: &DataDirectories,
     ) -> Result<StartCheck, String> {
         let pin = self.pin().await;
-        let request = Request::Files {
-            data_dir: directories.data.clone(),
-            wal_dir: directories.log().clone(),
+        let request = CheckStart {
+            data_dir: (&directories.data).into(),
+            wal_dir: directories.log().into(),
             pinned: pin.as_ref().ok().map(|it| it.meta_page.clone()),
             reads_v2: self.horizon == Horizon::Upgrade,
         };
-        let answer = tokio::time::timeout(TIMEOUT, machine.inspect_next_start(&request)).await;
+        let answer = tokio::time::timeout(TIMEOUT, machine.ask_isolated(request)).await;
         let check: StartCheck =
             answer.unwrap_or_else(|_| Err("reading them took over five minutes".to_owned()))?;
         match pin {

@@ -6,7 +6,7 @@ use base64::Engine as _;
 use diagnosis::preflight::Part;
 use etcd_api::certificate_facts;
 use machine::Machine;
-use machine::requests::{Request, Trial, TrialEnd};
+use machine::queries::{RunTrial, Trial, TrialEnd};
 use machine::systemd::Unit;
 use model::{Break, Setting, StartFault};
 use serde_json::Value;
@@ -76,7 +76,7 @@ impl Examination<'_> {
             goals: vec![LOCK_ERROR.to_owned()],
             ..Trial::default()
         };
-        match machine.inspect_next_start(&Request::Trial(trial)).await {
+        match machine.ask_isolated(RunTrial { trial }).await {
             Ok(TrialEnd::Reached(_)) => self.report(wrong_pod_path(machine, &words).await),
             Ok(TrialEnd::Exited(lines)) => {
                 let is_error = |line: &&String| {

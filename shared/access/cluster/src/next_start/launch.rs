@@ -4,7 +4,7 @@
 
 use etcd_api::config::parse_config_file;
 use machine::Machine;
-use machine::requests::{Account, Trial};
+use machine::queries::{Account, Trial};
 use model::EtcdConfig;
 use serde_json::Value;
 

@@ -5,7 +5,7 @@
 use diagnosis::preflight::Part;
 use etcd_logs::{fatal_line, log_message};
 use machine::Machine;
-use machine::requests::{Request, Trial, TrialEnd};
+use machine::queries::{FindUnwritable, RunTrial, Trial, TrialEnd};
 use model::{Break, EtcdConfig, Setting, StartFault, Version};
 
 use super::examination::Examination;
@@ -42,7 +42,7 @@ impl Examination<'_> {
             file: None,
             ..launch.trial_with(&[])
         };
-        let version = match machine.inspect_next_start(&Request::Trial(version)).await {
+        let version = match machine.ask_isolated(RunTrial { trial: version }).await {
             Ok(TrialEnd::Reached(line)) => line
                 .rsplit(':')
                 .next()
@@ -69,7 +69,7 @@ impl Examination<'_> {
             ..launch.trial_with(&[confinement(launch), single_member(&launch.config)].concat())
         };
         for trial in [first, second] {
-            match machine.inspect_next_start(&Request::Trial(trial)).await {
+            match machine.ask_isolated(RunTrial { trial }).await {
                 Ok(TrialEnd::Reached(_)) => {}
                 Ok(TrialEnd::Exited(lines)) => return self.report_rejection(launch, &lines),
                 Ok(TrialEnd::TimedOut) => {
@@ -101,14 +101,11 @@ impl Examination<'_> {
             } else {
                 directory
             };
-            let request = Request::Access {
+            let request = FindUnwritable {
                 user: launch.user.clone(),
                 directories: vec![path.clone()],
             };
-            let error = match machine
-                .inspect_next_start::<Option<(String, String)>>(&request)
-                .await
-            {
+            let error = match machine.ask_isolated(request).await {
                 _ if !machine.exists(&path).await => "its directory does not exist".to_owned(),
                 Ok(Some((_, error))) if !error.contains("read-only") => error,
                 Ok(_) => continue,

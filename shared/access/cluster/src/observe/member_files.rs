@@ -51,7 +51,7 @@ pub(super) async fn read_unresponsive(observation: &mut Observation, nodes: &Dis
                 } else {
                     // After a failure, the advice says that the files were not checked.
                     let _ = tokio::time::timeout(
-                        TIMEOUT + machine.link_allowance(),
+                        machine.link().deadline(TIMEOUT),
                         attach_open_storage(&machine, process),
                     )
                     .await;
@@ -81,7 +81,7 @@ pub(super) async fn compare(observation: &mut Observation, nodes: &DiscoveredNod
             let limit = TIMEOUT
                 + nodes
                     .machine(&leader.seen_on)
-                    .map(|it| it.link_allowance())
+                    .map(|it| it.link().deadline(Duration::ZERO))
                     .unwrap_or_default();
             let found = tokio::time::timeout(limit, leader_has_entry(nodes, leader, entry));
             raft.is_in_leader_log = found.await.unwrap_or_default();

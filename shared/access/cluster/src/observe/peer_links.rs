@@ -35,9 +35,8 @@ async fn test_link(machine: &dyn Machine, peer: &ListedMember) -> Option<PeerLin
     let endpoint = Endpoint::parse(url, /* default_tls */ true).ok()?;
     let addresses = machine.resolve(&endpoint.host).await.ok()?;
     let address = addresses.first().filter(|_| addresses.len() == 1)?;
-    let (address, port) = (address.to_string(), endpoint.port.to_string());
-    let arguments = ["link", &address, &port];
-    let output = machine.run_helper(&arguments, /* input */ &[]).await.ok()?;
+    let command = node_helper::Command::link(*address, endpoint.port);
+    let output = machine.run_helper(&command).await.ok()?;
     Some(PeerLink {
         to: peer.id,
         address: endpoint.authority(),

@@ -85,8 +85,10 @@ pub(crate) async fn check_on(
     data_dir: &str,
     wal_dir: Option<&str>,
 ) -> Result<FileCheck, String> {
-    let arguments = Vec::from_iter(["check", data_dir].into_iter().chain(wal_dir));
-    machine.inspect(&arguments).await
+    let (data_dir, wal_dir) = (data_dir.into(), wal_dir.map(Into::into));
+    machine
+        .ask(machine::queries::CheckFiles { data_dir, wal_dir })
+        .await
 }
 
 async fn check_in_container(

@@ -61,7 +61,12 @@ pub(super) async fn is_needed(member: &MemberReader, report: &Report) -> bool {
     }
     for _ in 0..4 {
         let began = Instant::now();
-        if member.revision(None).await.is_err() || began.elapsed() < machine::SLOW_ROUND_TRIP {
+        if member.revision(None).await.is_err()
+            || !(machine::Link {
+                round_trip: began.elapsed(),
+            })
+            .is_slow()
+        {
             return false;
         }
     }

@@ -4,6 +4,7 @@
 
 mod command;
 mod etcd_service;
+mod journal;
 mod last_start;
 mod limits;
 mod pending;
@@ -24,6 +25,7 @@ mod wrapper;
 mod wrapper_tests;
 
 pub use etcd_service::EtcdService;
+pub use journal::journal_tail;
 pub use last_start::LastStart;
 pub use pending::inherited_etcd_variable;
 pub use rancher::{RancherServer, SettingSource};

@@ -61,7 +61,7 @@ impl Unit {
     /// Lists the existing units that match these names or patterns. Without systemd, the list is empty.
     pub async fn list(machine: &dyn Machine, patterns: &[&str]) -> io::Result<Vec<Self>> {
         let command = [&["env", "TZ=UTC", "systemctl", "show", "--"], patterns].concat();
-        let show = tokio::time::timeout(TIMEOUT + machine.link_allowance(), machine.run(&command));
+        let show = tokio::time::timeout(machine.link().deadline(TIMEOUT), machine.run(&command));
         // This is how sd_booted(3) detects systemd.
         let (has_systemd, output) = tokio::join!(machine.exists("/run/systemd/system"), show);
         if !has_systemd {

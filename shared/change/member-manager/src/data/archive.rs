@@ -11,15 +11,14 @@
 
 use std::collections::BTreeMap;
 
-use machine::HELPER_INPUT;
-use node_helper::{Kind, Outcome, Stat};
+use node_helper::{Command, Kind, Outcome, Reply as _, Stat};
 
 use super::aside_dir::uncopyable_reason;
 use super::db_lock::lock_aside_database;
 use super::layout::DataPaths;
 use super::names;
 use crate::paths::file_name;
-use crate::transport::{HelperRunner, ensure_success, reports_absent};
+use crate::transport::{HelperRunner, ensure_success};
 use crate::{Leftover, LeftoverKind, NodeError, ProgressCallback};
 
 /// The bytes that one request copies or compares. A slow disk must finish them within the timeout.
@@ -38,17 +37,14 @@ struct SourceDirectory {
 
 /// One command for the helper.
 struct Task {
-    args: Vec<String>,
+    command: Command,
     /// The bytes that the command copies or compares.
     bytes: u64,
 }
 
 impl Task {
-    fn new<const N: usize>(args: [&str; N]) -> Self {
-        Self {
-            args: args.map(str::to_owned).to_vec(),
-            bytes: 0,
-        }
+    fn new(command: Command) -> Self {
+        Self { command, bytes: 0 }
     }
 }
 
@@ -80,7 +76,11 @@ pub async fn copy_to_aside_dir(
             lock_aside_database(runner, &paths.database_in(&member.path)).await?;
         }
         let final_path = aside.copy_path(&stamp);
-        let needs_copy = reports_absent(&runner.query(&["stat", &final_path]).await?);
+        let needs_copy = runner
+            .query(Command::stat(&final_path))
+            .await?
+            .kind(&final_path)
+            == Some(Kind::Absent);
         let target = if needs_copy {
             format!("{final_path}{}", names::PARTIAL_SUFFIX)
         } else {
@@ -101,15 +101,19 @@ pub async fn copy_to_aside_dir(
             continue;
         }
         // A partial copy from an interrupted run is not trusted.
-        let args = ["remove-aside", &target, "--", "mkdir", &target];
-        runner.execute(&args).await?;
+        runner
+            .execute(Command::remove_aside(&target).then(Command::mkdir(&target)))
+            .await?;
         let origin_file = format!("{target}/{ORIGIN_FILE}");
-        let args = ["write", &origin_file, "--from", HELPER_INPUT];
         let text = format!("{}\n", aside.source_data_dir);
-        runner.execute_with_input(&args, &text).await?;
+        runner
+            .execute(Command::write(&origin_file, text.as_bytes()))
+            .await?;
         let tasks = Vec::from_iter(plan.copy.into_iter().chain(plan.verify));
         run_tasks(runner, &tasks, progress).await?;
-        runner.execute(&["rename", &target, &final_path]).await?;
+        runner
+            .execute(Command::rename(&target, &final_path))
+            .await?;
     }
     Ok(copied)
 }
@@ -128,10 +132,13 @@ pub async fn remove_copied(
         let (mut files, mut databases, mut folders) = (Vec::new(), Vec::new(), Vec::new());
         for source in &sources {
             let copy = format!("{}/{}", aside.copy_path(&stamp), source.name);
-            folders.push(Task::new(["remove-copied", &source.path, &copy]));
+            folders.push(Task::new(Command::remove_copied(&source.path, &copy)));
             for stat in list_entries(runner, source).await? {
                 let suffix = stat.path.strip_prefix(&source.path).unwrap_or_default();
-                let task = Task::new(["remove-copied", &stat.path, &format!("{copy}{suffix}")]);
+                let task = Task::new(Command::remove_copied(
+                    &stat.path,
+                    &format!("{copy}{suffix}"),
+                ));
                 if stat.kind == Kind::Folder {
                     folders.push(task);
                 } else if stat.path == paths.database_in(&source.path) {
@@ -159,8 +166,7 @@ pub async fn list_copies(
     let Some(aside) = &paths.aside_dir else {
         return Ok(Vec::new());
     };
-    let args = ["tree", &aside.helper_path, "--flat"];
-    let lines = runner.query(&args).await?;
+    let lines = runner.query(Command::list(&aside.helper_path)).await?;
     let mut copies = Vec::new();
     for line in &lines {
         let Outcome::Entry(stat) = line else {
@@ -171,8 +177,8 @@ pub async fn list_copies(
         }
         // The directory may also hold copies of another member on the same node.
         let origin_file = format!("{}/{ORIGIN_FILE}", stat.path);
-        let output = runner.query(&["read", &origin_file, "--if-there"]).await?;
-        let text = node_helper::read_content(&output, &origin_file).unwrap_or_default();
+        let output = runner.query(Command::read(&origin_file).if_there()).await?;
+        let text = output.content(&origin_file).unwrap_or_default();
         if text.trim_ascii_end() == aside.source_data_dir.as_bytes() {
             copies.push(Leftover {
                 kind: LeftoverKind::Data,
@@ -192,11 +198,11 @@ async fn find_sources(
     since: &str,
 ) -> Result<BTreeMap<String, Vec<SourceDirectory>>, NodeError> {
     let parent = paths.wal_parent();
-    let mut args = vec!["tree", &paths.data_dir, "--flat"];
-    if let Some(parent) = parent.as_deref().filter(|p| *p != paths.data_dir) {
-        args.extend(["--", "tree", parent, "--flat"]);
-    }
-    let lines = runner.query(&args).await?;
+    let directories =
+        std::iter::once(paths.data_dir.clone()).chain(parent.filter(|it| *it != paths.data_dir));
+    let lines = runner
+        .query(directories.map(|it| Command::list(&it)).collect())
+        .await?;
     let mut by_stamp: BTreeMap<String, Vec<SourceDirectory>> = BTreeMap::new();
     let directories = paths.dirs_to_set_aside();
     for (original, name) in directories.iter().zip(names::COPY_SUBDIRECTORIES) {
@@ -220,7 +226,7 @@ async fn list_entries(
     source: &SourceDirectory,
 ) -> Result<Vec<Stat>, NodeError> {
     let mut entries = Vec::new();
-    for line in runner.query(&["tree", &source.path]).await? {
+    for line in runner.query(Command::tree(&source.path)).await? {
         match line {
             Outcome::Entry(stat) => {
                 if let Some(why) = uncopyable_reason(&stat) {
@@ -243,28 +249,28 @@ async fn list_entries(
 }
 
 /// Appends the tasks that copy and verify a directory.
-/// The helper's `like` copies a file's attributes, and `same` compares a byte range.
 fn plan_copy(from: &str, to: &str, entries: &[Stat], plan: &mut CopyPlan) {
-    plan.copy.push(Task::new(["mkdir", to]));
-    let mut attribute_tasks = vec![Task::new(["like", from, to])];
+    plan.copy.push(Task::new(Command::mkdir(to)));
+    let mut attribute_tasks = vec![Task::new(Command::copy_attributes(from, to))];
     for stat in entries {
         let path = stat.path.as_str();
         let copy = format!("{to}{}", path.strip_prefix(from).unwrap_or_default());
-        attribute_tasks.push(Task::new(["like", path, &copy]));
+        attribute_tasks.push(Task::new(Command::copy_attributes(path, &copy)));
         if stat.kind == Kind::Folder {
-            plan.copy.push(Task::new(["mkdir", &copy]));
+            plan.copy.push(Task::new(Command::mkdir(&copy)));
             continue;
         }
         // An empty file has one part, too.
         for offset in (0..stat.size_bytes.max(1)).step_by(PART_BYTES as usize) {
             let length = PART_BYTES.min(stat.size_bytes - offset);
-            for (verb, tasks) in [("copy-part", &mut plan.copy), ("same", &mut plan.verify)] {
-                let args = [verb, path, &copy, &offset.to_string(), &length.to_string()];
-                tasks.push(Task {
-                    bytes: length,
-                    ..Task::new(args)
-                });
-            }
+            let task = |command| Task {
+                command,
+                bytes: length,
+            };
+            plan.copy
+                .push(task(Command::copy_part(path, &copy, offset, length)));
+            plan.verify
+                .push(task(Command::compare_part(path, &copy, offset, length)));
         }
     }
     // Set attributes last, because creating a file changes its directory's times.
@@ -274,7 +280,8 @@ fn plan_copy(from: &str, to: &str, entries: &[Stat], plan: &mut CopyPlan) {
 /// Splits the tasks into requests within both size limits. A larger task is sent alone.
 fn batches(tasks: &[Task]) -> Vec<&[Task]> {
     // Three extra bytes for each word allow for its terminator and for the `--` between commands.
-    let length = |task: &Task| -> usize { task.args.iter().map(|word| word.len() + 3).sum() };
+    let length =
+        |task: &Task| -> usize { task.command.words().iter().map(|word| word.len() + 3).sum() };
     let mut batches = Vec::new();
     let mut rest = tasks;
     while !rest.is_empty() {
@@ -304,11 +311,9 @@ async fn run_tasks(
         if !progress(done_bytes, total_bytes) {
             return Err(NodeError::Stopped);
         }
-        let commands: Vec<Vec<&str>> = batch
-            .iter()
-            .map(|task| task.args.iter().map(String::as_str).collect())
-            .collect();
-        let lines = runner.run(&commands.join(&"--"), None).await?;
+        let lines = runner
+            .send(batch.iter().map(|it| it.command.clone()).collect())
+            .await?;
         for line in &lines {
             if let Outcome::Failed { tried, path, .. } = line
                 && tried == "compare"
@@ -344,7 +349,10 @@ mod tests {
         entries.extend((0..200).map(|number| entry(&format!("{number}.snap"), 1000)));
         let mut plan = CopyPlan::default();
         plan_copy("/d/a", "/c/a", &entries, &mut plan);
-        let parts: Vec<String> = plan.verify[..3].iter().map(|t| t.args.join(" ")).collect();
+        let parts: Vec<String> = plan.verify[..3]
+            .iter()
+            .map(|t| t.command.words().join(" "))
+            .collect();
         assert_eq!(
             parts[1],
             format!("same /d/a/db /c/a/db {PART_BYTES} {PART_BYTES}")
@@ -359,7 +367,7 @@ mod tests {
             assert_eq!(count, tasks.len());
             for batch in batches {
                 assert!(batch.iter().map(|task| task.bytes).sum::<u64>() <= PART_BYTES);
-                let args = batch.iter().flat_map(|task| &task.args);
+                let args = batch.iter().flat_map(|task| task.command.words());
                 assert!(args.map(|word| word.len()).sum::<usize>() <= MAX_ARGUMENT_BYTES);
             }
         }

@@ -82,7 +82,8 @@ impl HelperRunner for TestRunner {
         "here"
     }
 
-    async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
+    async fn send(&self, command: node_helper::Command) -> Result<Vec<Outcome>, NodeError> {
+        let (args, content) = (command.words(), command.input());
         let number = self.requests.replace(self.requests.get() + 1);
         if self.kill_point == KillPoint::Before(number) {
             return Err(Self::killed_error());
@@ -104,9 +105,13 @@ impl HelperRunner for TestRunner {
         Ok(String::new())
     }
 
-    async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+    async fn start_lock_holder(&self, database: &str) -> Result<Vec<Outcome>, NodeError> {
         let mut command = Command::new(helper_binary());
-        let mut child = command.args(args).stdout(Stdio::piped()).spawn().unwrap();
+        let mut child = command
+            .args(["lock", database])
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
         let mut line = String::new();
         let mut stdout = BufReader::new(child.stdout.take().unwrap());
         stdout.read_line(&mut line).unwrap();

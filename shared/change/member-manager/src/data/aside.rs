@@ -4,12 +4,12 @@
 //! without it. The stamp is a timestamp such as `20261122T101530Z`.
 
 use jiff::Timestamp;
-use node_helper::{Kind, Outcome};
+use node_helper::{Command, Kind, Outcome, Reply as _};
 use planner::{Refusal, RefusalId};
 
 use super::layout::DataPaths;
 use super::names;
-use crate::transport::{HelperRunner, ensure_success, find_stat};
+use crate::transport::{HelperRunner, ensure_success};
 use crate::{Leftover, NodeError};
 
 /// The Linux error number with which the helper reports a mount.
@@ -26,20 +26,18 @@ pub async fn set_aside(
     for path in paths.dirs_to_set_aside() {
         let mut new_path = names::set_aside_path(&path, stamp);
         let copy = paths.aside_dir.as_ref().map(|aside| aside.copy_path(stamp));
-        let mut args = vec!["stat", &path, "--", "stat", &new_path];
-        if let Some(copy) = &copy {
-            args.extend(["--", "stat", copy]);
-        }
-        let lines = runner.query(&args).await?;
-        let is_absent =
-            |path: &str| find_stat(&lines, path).is_some_and(|stat| stat.kind == Kind::Absent);
+        let all = [&path, &new_path].into_iter().chain(&copy);
+        let lines = runner
+            .query(all.map(|it| Command::stat(it)).collect())
+            .await?;
+        let is_absent = |path: &str| lines.kind(path) == Some(Kind::Absent);
         let is_stamp_used = !is_absent(&new_path) || copy.iter().any(|copy| !is_absent(copy));
         if !is_absent(&path) {
             if is_stamp_used {
                 // An interrupted run has used this stamp, and new data has appeared since.
                 new_path = names::set_aside_path(&path, &base::stamp::stamp(Timestamp::now()));
             }
-            runner.execute(&["rename", &path, &new_path]).await?;
+            runner.execute(Command::rename(&path, &new_path)).await?;
         }
         renames.push((path, new_path));
     }
@@ -53,7 +51,7 @@ pub async fn check_removable(
 ) -> Result<(), NodeError> {
     let (place, path) = (runner.description(), &leftover.name);
     let lines = runner
-        .run(&["check-aside", &leftover.inner_path], None)
+        .send(Command::check_aside(&leftover.inner_path))
         .await?;
     if let [Outcome::Failed { errno: EXDEV, .. }] = lines[..] {
         let sentence =
@@ -67,5 +65,5 @@ pub async fn check_removable(
 
 /// Permanently removes something that was set aside. The helper refuses any other path.
 pub async fn remove_aside(runner: &dyn HelperRunner, path: &str) -> Result<(), NodeError> {
-    runner.execute(&["remove-aside", path]).await
+    runner.execute(Command::remove_aside(path)).await
 }

@@ -3,12 +3,11 @@
 //! Checks `--aside-dir` before the member is removed. That option names a directory on another disk
 //! to which the member's old data is moved.
 
-use node_helper::{Kind, Outcome, Stat};
+use node_helper::{Command, Kind, Outcome, Reply as _, Stat};
 use planner::RefusalId;
 
 use super::layout::{AsideDir, DataPaths};
 use super::names;
-use crate::transport::find_stat;
 use crate::view::{AsideView, Obstacle};
 
 /// Space for directories and file system metadata, in addition to the data.
@@ -35,11 +34,12 @@ impl AsideDir {
 
     /// The helper commands that inspect the directory. `probe` tests that a file there can be given the
     /// owner of `member_dir`, the directory to be copied.
-    pub(super) fn inspection_commands<'a>(&'a self, member_dir: &'a str) -> [Vec<&'a str>; 3] {
+    pub(super) fn inspection_commands(&self, member_dir: &str) -> [Command; 3] {
+        let path = &self.helper_path;
         [
-            vec!["stat", &self.helper_path],
-            vec!["space", &self.helper_path],
-            vec!["probe", &self.helper_path, "--like", member_dir],
+            Command::stat(path),
+            Command::space(path),
+            Command::probe(path).like(member_dir),
         ]
     }
 
@@ -125,7 +125,7 @@ pub(super) fn check(
     directory_lines: &[Outcome],
     member_label: &str,
 ) -> (AsideView, Vec<Obstacle>) {
-    let device = find_stat(data_lines, &paths.data_dir).map(|stat| stat.device);
+    let device = data_lines.stat(&paths.data_dir).map(|stat| stat.device);
     let data_paths = paths.dirs_to_set_aside();
     let mut entries: Vec<&Stat> = Vec::new();
     for line in data_lines {

@@ -3,7 +3,7 @@
 //! Holds etcd's own file lock on the database, so that no etcd can open the data during a repair. The
 //! lock belongs to the *lock holder*, a node helper process that keeps running if this program dies.
 
-use node_helper::Outcome;
+use node_helper::{Command, Outcome};
 use planner::{Refusal, RefusalId};
 
 use super::layout::DataPaths;
@@ -25,7 +25,7 @@ pub async fn is_database_unused(
     paths: &DataPaths,
 ) -> Result<bool, NodeError> {
     let database = paths.database();
-    let lines = runner.run(&["lock", &database, "--test"], None).await?;
+    let lines = runner.send(Command::test_lock(&database)).await?;
     match lines.first() {
         Some(Outcome::Lock { .. }) => Ok(true),
         Some(Outcome::Failed {
@@ -52,7 +52,7 @@ async fn acquire_lock(runner: &dyn HelperRunner, database: &str) -> Result<(), N
     if runner.is_missing(database).await? {
         return Ok(());
     }
-    let output = runner.start_lock_holder(&["lock", database]).await?;
+    let output = runner.start_lock_holder(database).await?;
     let member_label = runner.description();
     match output.first() {
         Some(Outcome::Lock { .. }) => Ok(()),
@@ -114,9 +114,11 @@ mod tests {
 
         // Shorter content replaces longer content completely.
         let file = folder.path().join("f").display().to_string();
-        let args = ["write", &file, "--from", machine::HELPER_INPUT];
         for content in ["a longer text", "short"] {
-            runner.run(&args, Some(content.as_bytes())).await.unwrap();
+            runner
+                .execute(Command::write(&file, content))
+                .await
+                .unwrap();
             assert_eq!(fs::read_to_string(&file).unwrap(), content);
         }
     }

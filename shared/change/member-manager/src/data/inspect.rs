@@ -3,12 +3,12 @@
 //! Inspects a member's data with the node helper, whenever a member manager observes its node. It reports the
 //! *obstacles* to setting the data aside (renaming it), such as mount points and a read-only disk.
 
-use node_helper::{Kind, Outcome, Stat};
+use node_helper::{Command, Kind, Outcome, Reply as _, Stat};
 use planner::RefusalId;
 
 use super::layout::{AsideDir, DataPaths};
 use super::{aside_dir, certificates, names, run_files, tls_files};
-use crate::transport::{HelperRunner, find_stat};
+use crate::transport::HelperRunner;
 use crate::view::{DataFingerprint, DataView, LockHolder, Obstacle};
 use crate::{NodeError, RunRecord};
 
@@ -58,7 +58,7 @@ pub async fn inspect(
     if view.total_bytes == 0
         && let Some((parent, _)) = paths.data_dir.rsplit_once('/')
     {
-        for line in runner.run(&["space", &format!("{parent}/")], None).await? {
+        for line in runner.send(Command::space(&format!("{parent}/"))).await? {
             if let Outcome::Space {
                 free_bytes,
                 total_bytes,
@@ -80,7 +80,7 @@ pub async fn inspect(
     view.certificates = certificates::from_output(&lines, paths);
     if view.member_present || view.wal_present {
         let wal = paths.wal();
-        let wal_head = node_helper::read_content(&lines, &wal);
+        let wal_head = lines.content(&wal);
         view.identity = wal_head.as_deref().and_then(model::WalIdentity::parse);
         if view.identity.is_some() {
             view.fingerprint = fingerprint(&lines, paths);
@@ -91,7 +91,7 @@ pub async fn inspect(
             });
         }
     }
-    let content = |name: &str| node_helper::read_content(&lines, &paths.in_data_dir(name));
+    let content = |name: &str| lines.content(&paths.in_data_dir(name));
     inspection.lock = content(names::LOCK_FILE).map(|bytes| run_files::parse_lock(&bytes));
     inspection.record =
         content(names::RECORD_FILE).and_then(|bytes| serde_json::from_slice(&bytes).ok());
@@ -115,7 +115,7 @@ fn fingerprint(lines: &[Outcome], paths: &DataPaths) -> Option<DataFingerprint> 
     })
 }
 
-/// Sends the commands of the inspection to the helper in one request, separated by `--`. Each `Outcome` is
+/// Sends the commands of the inspection to the helper in one request. Each `Outcome` is
 /// one parsed line of the helper's output, hence the name `lines` in this file.
 async fn run_commands(
     runner: &dyn HelperRunner,
@@ -127,38 +127,38 @@ async fn run_commands(
     let lock = paths.in_data_dir(names::LOCK_FILE);
     let record = paths.in_data_dir(names::RECORD_FILE);
     let data_dir = paths.data_dir.as_str();
-    let mut commands: Vec<Vec<&str>> = vec![vec!["stat", data_dir], vec!["stat", &member_dir]];
+    let mut commands = vec![Command::stat(data_dir), Command::stat(&member_dir)];
     if let Some(wal) = &paths.wal_dir {
-        commands.push(vec!["stat", wal]);
+        commands.push(Command::stat(wal));
     }
     if let Some(parent) = wal_parent.as_deref() {
-        commands.push(vec!["stat", parent]);
+        commands.push(Command::stat(parent));
     }
-    commands.push(vec!["space", data_dir]);
-    commands.push(vec!["read", &lock, "--if-there"]);
-    commands.push(vec!["read", &record, "--if-there"]);
+    commands.push(Command::space(data_dir));
+    commands.push(Command::read(&lock).if_there());
+    commands.push(Command::read(&record).if_there());
     // The start of the first WAL segment has the member and cluster IDs.
-    commands.push(vec!["head", &wal, ".wal"]);
-    commands.push(vec!["tree", data_dir]);
+    commands.push(Command::head(&wal, ".wal"));
+    commands.push(Command::tree(data_dir));
     if let Some(wal) = &paths.wal_dir
         && !wal.starts_with(&format!("{data_dir}/"))
     {
-        commands.push(vec!["tree", wal, "--if-there"]);
+        commands.push(Command::tree(wal).if_there());
     }
     // `probe` tests writing. It runs after the reads, because the helper stops at the first error.
-    commands.push(vec!["probe", data_dir]);
+    commands.push(Command::probe(data_dir));
     if let Some(parent) = wal_parent.as_deref() {
-        commands.push(vec!["tree", parent, "--flat", "--if-there"]);
-        commands.push(vec!["probe", parent]);
-        commands.push(vec!["space", parent]);
+        commands.push(Command::list(parent).if_there());
+        commands.push(Command::probe(parent));
+        commands.push(Command::space(parent));
     }
     if let Some(aside) = aside {
         commands.extend(aside.inspection_commands(&member_dir));
     }
     for (_, path) in &paths.certificates {
-        commands.push(vec!["read", path, "--if-there"]);
+        commands.push(Command::read(path).if_there());
     }
-    runner.run(&commands.join(&"--"), None).await
+    runner.send(commands.into_iter().collect()).await
 }
 
 /// Derives the data's size, the free space and the obstacles from the output of `run_commands`.
@@ -166,7 +166,9 @@ async fn run_commands(
 fn interpret_output(lines: &[Outcome], paths: &DataPaths, member_label: &str) -> DataInspection {
     let mut inspection = DataInspection::new(paths);
     let (view, obstacles) = (&mut inspection.view, &mut inspection.obstacles);
-    let data_dir = find_stat(lines, &paths.data_dir).filter(|stat| stat.kind != Kind::Absent);
+    let data_dir = lines
+        .stat(&paths.data_dir)
+        .filter(|stat| stat.kind != Kind::Absent);
     let wal_parent = paths.wal_parent().filter(|path| *path != paths.data_dir);
     // An unreadable WAL (`head`) or certificate does not prevent setting the data aside.
     let may_fail = |command: &str, path: &str| {
@@ -181,7 +183,7 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, member_label: &str) ->
                     Some(parent) if Some(&stat.path) == paths.wal_dir.as_ref() => parent,
                     _ => &paths.data_dir,
                 };
-                let device = find_stat(lines, parent_dir).map(|parent| parent.device);
+                let device = lines.stat(parent_dir).map(|parent| parent.device);
                 obstacles.extend(stat_obstacle(stat, paths, device, member_label));
                 if stat.path == paths.member_dir() {
                     view.member_present = stat.kind != Kind::Absent;

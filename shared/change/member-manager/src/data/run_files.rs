@@ -3,8 +3,7 @@
 //! Writes and removes two files in a member's data directory. The lock file keeps other runs (repair
 //! operations) out, and the run record lets another user resume an interrupted run.
 
-use machine::HELPER_INPUT;
-use node_helper::Outcome;
+use node_helper::{Command, Outcome, Reply as _};
 use planner::{Refusal, RefusalId};
 
 use super::layout::DataPaths;
@@ -34,8 +33,8 @@ pub async fn write_lock(
         return Ok(());
     }
     let path = paths.in_data_dir(names::LOCK_FILE);
-    let lines = runner.query(&["read", &path]).await?;
-    let bytes = node_helper::read_content(&lines, &path).unwrap_or_default();
+    let lines = runner.query(Command::read(&path)).await?;
+    let bytes = lines.content(&path).unwrap_or_default();
     let existing = parse_lock(&bytes);
     if existing.run == holder.run {
         // An earlier process of this run left the lock. The caller has checked that the process has exited.
@@ -51,8 +50,8 @@ pub async fn write_lock(
     Err(Refusal::new(RefusalId::AnotherReplace, sentence, remedy).into())
 }
 
-/// Creates the data directory for the lock file, if the directory was moved away or etcd has never run. The
-/// helper's `like --private` gives it the owner of its parent, where etcd would have created it.
+/// Creates the data directory for the lock file, if the directory was moved away or etcd has never run. It
+/// gets the owner of its parent, where etcd would have created it.
 pub async fn create_data_dir(
     runner: &dyn HelperRunner,
     paths: &DataPaths,
@@ -62,8 +61,9 @@ pub async fn create_data_dir(
         return Ok(());
     }
     let parent = format!("{path}/..");
-    let args = ["mkdir", path, "--", "like", &parent, path, "--private"];
-    runner.execute(&args).await
+    runner
+        .execute(Command::mkdir(path).then(Command::copy_owner(&parent, path)))
+        .await
 }
 
 /// Parses a lock file. One that cannot be parsed still counts as a lock.
@@ -91,9 +91,9 @@ pub async fn remove_run_files(
 ) -> Result<(), NodeError> {
     let lock = paths.in_data_dir(names::LOCK_FILE);
     let record = paths.in_data_dir(names::RECORD_FILE);
-    // The helper's `release` deletes a file if it exists.
-    let args = ["release", &lock, "--", "release", &record];
-    runner.execute(&args).await
+    runner
+        .execute(Command::release(&lock).then(Command::release(&record)))
+        .await
 }
 
 /// Writes `content` as JSON in the data directory, with mode 0600. Returns false if an existing file was
@@ -106,13 +106,13 @@ async fn write(
     if_exists: IfExists,
 ) -> Result<bool, NodeError> {
     let path = paths.in_data_dir(name);
-    let mut args = vec!["write", &path, "--from", HELPER_INPUT, "--mode", "600"];
-    if matches!(if_exists, IfExists::Keep) {
-        args.push("--new");
-    }
     let json = serde_json::to_vec(content)
         .map_err(|error| NodeError::unexpected(runner.description(), error))?;
-    let lines = runner.run(&args, Some(json.as_slice())).await?;
+    let write = Command::write(&path, json).with_mode(0o600);
+    let lines = match if_exists {
+        IfExists::Keep => runner.send(write.if_new()).await?,
+        IfExists::Replace => runner.send(write).await?,
+    };
     let is_full = |line: &Outcome| match line {
         Outcome::Failed { errno, .. } => [ENOSPC, EDQUOT].contains(errno),
         _ => false,

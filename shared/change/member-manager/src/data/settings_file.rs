@@ -2,12 +2,11 @@
 
 //! Replaces etcd's `--config-file` on a node, and keeps the old one as `PATH.before-STAMP`.
 
-use machine::HELPER_INPUT;
-use node_helper::Kind;
+use node_helper::{Command, Kind, Reply as _};
 
 use super::names;
 use crate::NodeError;
-use crate::transport::{HelperRunner, find_stat};
+use crate::transport::HelperRunner;
 
 /// Atomically replaces etcd's config file with `text`, keeping its owner and mode. Returns the path of
 /// the backup.
@@ -18,8 +17,10 @@ pub async fn replace_settings_file(
     stamp: &str,
 ) -> Result<String, NodeError> {
     let backup = names::set_aside_path(path, stamp);
-    let lines = runner.query(&["stat", path, "--", "stat", &backup]).await?;
-    let kind_of = |path: &str| find_stat(&lines, path).map(|stat| stat.kind);
+    let lines = runner
+        .query(Command::stat(path).then(Command::stat(&backup)))
+        .await?;
+    let kind_of = |path: &str| lines.kind(path);
     if kind_of(path) != Some(Kind::File) {
         let why = format!("\"{path}\" is not a regular file");
         return Err(NodeError::unexpected(runner.description(), why));
@@ -27,10 +28,12 @@ pub async fn replace_settings_file(
     // If an interrupted run made a backup, that one has the original content.
     if kind_of(&backup) == Some(Kind::Absent) {
         // The backup is also written atomically, so that a partial one is never mistaken for the original.
-        let args = ["write", &backup, "--from", path, "--like", path, "--new"];
-        runner.execute(&args).await?;
+        runner
+            .execute(Command::copy(path, &backup).like(path).if_new())
+            .await?;
     }
-    let args = ["write", path, "--from", HELPER_INPUT];
-    runner.execute_with_input(&args, text).await?;
+    runner
+        .execute(Command::write(path, text.as_bytes()))
+        .await?;
     Ok(backup)
 }

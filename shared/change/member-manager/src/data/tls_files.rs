@@ -6,11 +6,11 @@
 use std::collections::BTreeSet;
 
 use model::EtcdConfig;
-use node_helper::{Kind, Outcome};
+use node_helper::{Command, Kind, Outcome, Reply as _};
 use planner::RefusalId;
 
 use crate::NodeError;
-use crate::transport::{HelperRunner, find_stat};
+use crate::transport::HelperRunner;
 use crate::view::Obstacle;
 
 const CLIENT_SETTINGS: [&str; 3] = ["cert-file", "key-file", "trusted-ca-file"];
@@ -41,8 +41,9 @@ pub(super) async fn check_missing(
     if paths.is_empty() {
         return Ok(None);
     }
-    let commands: Vec<_> = paths.into_iter().map(|path| ["stat", path]).collect();
-    let lines = runner.run(&commands.join(&"--"), None).await?;
+    let lines = runner
+        .send(paths.into_iter().map(Command::stat).collect())
+        .await?;
     Ok(obstacle(&lines, files, runner.description()))
 }
 
@@ -54,7 +55,7 @@ fn path_prefixes(path: &str) -> impl Iterator<Item = &str> {
 
 /// Reports the files that `stat` shows to be missing or to be directories, if there are any.
 fn obstacle(lines: &[Outcome], files: &[String], member_label: &str) -> Option<Obstacle> {
-    let kind_of = |path: &str| find_stat(lines, path).map(|stat| stat.kind);
+    let kind_of = |path: &str| lines.kind(path);
     let problem = |file: &String| {
         let mut kinds = path_prefixes(file).map(kind_of);
         // The first component that is not known to be a directory decides. `None` means that all are.

@@ -6,7 +6,7 @@
 use containers::recreate::create;
 use diagnosis::quota::FLAG;
 use jiff::Timestamp;
-use machine::HELPER_INPUT;
+use node_helper::Command;
 
 use super::node::{DockerNode, Template};
 use super::{definition, names};
@@ -116,8 +116,9 @@ impl DockerNode {
             return Err(self.unexpected("the container or its config file is gone"));
         };
         let runner = self.runner_mounting(template, vec![mount.clone()]).await?;
-        let words = ["write", path, "--from", HELPER_INPUT];
-        runner.execute_with_input(&words, text).await?;
+        runner
+            .execute(Command::write(path, text.as_bytes()))
+            .await?;
         self.engine.stop_container(id, /* grace */ None).await?;
         Ok(self.engine.start_container(id).await?)
     }

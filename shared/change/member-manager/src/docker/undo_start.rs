@@ -3,7 +3,7 @@
 //! Undoes `write_join_settings` for a stopped Docker member, during a rollback. That call either edited
 //! etcd's config file, or renamed the container and created a new one.
 
-use node_helper::{Kind, Outcome};
+use node_helper::{Command, Kind, Outcome};
 
 use super::names;
 use super::node::DockerNode;
@@ -25,9 +25,9 @@ impl DockerNode {
         {
             let runner = self.runner_mounting(&template, vec![mount.clone()]).await?;
             let backup = set_aside_path(path, stamp);
-            let lines = runner.query(&["stat", &backup]).await?;
+            let lines = runner.query(Command::stat(&backup)).await?;
             if matches!(lines.first(), Some(Outcome::Stat(stat)) if stat.kind == Kind::File) {
-                runner.execute(&["write", path, "--from", &backup]).await?;
+                runner.execute(Command::copy(&backup, path)).await?;
             }
             return Ok(());
         }

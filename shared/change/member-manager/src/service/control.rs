@@ -2,13 +2,14 @@
 
 //! Runs `systemctl` and `journalctl` for one systemd unit, and writes and removes its files.
 
+use node_helper::Command;
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 
 use base::shell::{join, quote};
+use machine::Machine;
 use machine::systemd::Unit;
-use machine::{HELPER_INPUT, Machine};
 
 use super::drop_ins::NewFile;
 use crate::NodeError;
@@ -121,12 +122,12 @@ impl UnitControl {
             .await?;
         }
         for file in files {
-            let [option, value] = match file.permissions_from.as_deref() {
-                Some(reference_file) => ["--like", reference_file],
-                None => ["--mode", "644"],
+            let write = Command::write(&file.path, file.text.as_bytes());
+            let write = match &file.permissions_from {
+                Some(reference_file) => write.like(reference_file),
+                None => write.with_mode(0o644),
             };
-            let args = ["write", &file.path, "--from", HELPER_INPUT, option, value];
-            self.runner.execute_with_input(&args, &file.text).await?;
+            self.runner.execute(write).await?;
         }
         Ok(())
     }

@@ -6,6 +6,7 @@
 //! creates a new, empty cluster. If the setting names a load balancer that leads back to the same server,
 //! that server never joins (k3s#9661).
 
+use node_helper::Command;
 use std::time::{Duration, Instant};
 
 use etcd_api::Endpoint;
@@ -209,8 +210,10 @@ impl ServiceManager {
             return Ok(());
         }
         let backup = backup_manifest_path(server, &base::stamp::stamp(jiff::Timestamp::now()));
-        let rename = ["rename", &manifest, &backup];
-        self.control.runner.execute(&rename).await
+        self.control
+            .runner
+            .execute(Command::rename(&manifest, &backup))
+            .await
     }
 }
 

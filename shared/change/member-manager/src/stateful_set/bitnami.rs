@@ -7,7 +7,7 @@
 
 use jiff::Timestamp;
 use kubernetes::model::Launcher;
-use machine::HELPER_INPUT;
+use node_helper::{Command, Reply as _};
 
 use super::replica::Replica;
 use crate::NodeError;
@@ -26,7 +26,7 @@ impl Replica {
         }
         let kept = self.paths().etcd_dir() + "/.kubectl-etcd-member_id";
         self.runner
-            .execute(&["release", &kept, "--", "rename", &file, &kept])
+            .execute(Command::release(&kept).then(Command::rename(&file, &kept)))
             .await
     }
 
@@ -42,17 +42,9 @@ impl Replica {
         {
             let kept = self.paths().etcd_dir() + "/.kubectl-etcd-member_id";
             self.runner
-                .execute_with_input(
-                    &[
-                        "write",
-                        &file,
-                        "--from",
-                        HELPER_INPUT,
-                        "--",
-                        "release",
-                        &kept,
-                    ],
-                    &format!("{}\n", identity.member),
+                .execute(
+                    Command::write(&file, format!("{}\n", identity.member))
+                        .then(Command::release(&kept)),
                 )
                 .await?;
         }
@@ -64,16 +56,15 @@ impl Replica {
             return Ok(());
         }
         let log = self.paths().in_data_dir("member_removal.log");
-        let lines = self.runner.query(&["read", &log, "--if-there"]).await?;
-        if node_helper::read_content(&lines, &log).is_none_or(|it| it.is_empty()) {
+        let lines = self.runner.query(Command::read(&log).if_there()).await?;
+        if lines.content(&log).is_none_or(|it| it.is_empty()) {
             return Ok(());
         }
         self.runner
-            .execute(&[
-                "rename",
+            .execute(Command::rename(
                 &log,
                 &names::set_aside_path(&log, &base::stamp::stamp(Timestamp::now())),
-            ])
+            ))
             .await
     }
 }

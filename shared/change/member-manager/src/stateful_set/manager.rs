@@ -2,6 +2,7 @@
 
 //! Implements [`MemberManager`] for a pod of a StatefulSet.
 
+use node_helper::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -108,7 +109,7 @@ impl MemberManager for Replica {
     async fn member_data(&self, access: DataAccess) -> Result<Option<MemberData<'_>>, NodeError> {
         let paths = self.paths();
         match access {
-            DataAccess::Lock => self.runner.execute(&["mkdir", &paths.data_dir]).await?,
+            DataAccess::Lock => self.runner.execute(Command::mkdir(&paths.data_dir)).await?,
             DataAccess::SetAside | DataAccess::Archive => {
                 self.check_stopped(&self.state().await?)?
             }
@@ -157,13 +158,12 @@ impl MemberManager for Replica {
         let variables = Vec::from_iter(flags.iter().map(|(name, value)| {
             format!("ETCD_{}={value}", name.to_uppercase().replace('-', "_"))
         }));
-        let command = Vec::from_iter(
-            ["join", &program]
-                .into_iter()
-                .chain(variables.iter().map(String::as_str)),
+        let command = Command::join(
+            &program,
+            &Vec::from_iter(variables.iter().map(String::as_str)),
         );
         let output = machine
-            .run_helper(&command, &[])
+            .run_helper(&command)
             .await
             .map_err(NodeError::from_machine)?;
         let line = exit_log_line(

@@ -12,8 +12,7 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use base::stop_flag::StopFlag;
-use machine::HELPER_INPUT;
-use node_helper::Outcome;
+use node_helper::{Command, Outcome};
 use planner::RefusalId;
 use serde_json::json;
 
@@ -139,11 +138,10 @@ impl MemberManager for StaticPodNode {
             let text = edit_manifest(template, join).map_err(|error| self.unexpected(error))?;
             let staged = names::staged_manifest_path();
             let stopped = names::stopped_manifest_path();
-            // `--like` copies the owner and the mode, and `--` separates the helper's commands.
-            let mkdir = ["mkdir", names::BACKUP_DIR];
-            let write = ["write", &staged, "--from", HELPER_INPUT, "--like", &stopped];
-            let args = [&mkdir[..], &write[..]].join(&"--");
-            self.runner.execute_with_input(&args, &text).await?;
+            let write = Command::write(&staged, text).like(&stopped);
+            self.runner
+                .execute(Command::mkdir(names::BACKUP_DIR).then(write))
+                .await?;
         }
         self.back_up_old_manifest(&manifests, stamp).await
     }
@@ -187,12 +185,18 @@ impl MemberManager for StaticPodNode {
         let backup = names::backup_manifest_path(&base::stamp::stamp(jiff::Timestamp::now()));
         // The new manifest is the stopped one if it was ever started, and otherwise still staged.
         if manifests.stopped.is_some() {
-            self.runner.execute(&["rename", &stopped, &backup]).await?;
+            self.runner
+                .execute(Command::rename(&stopped, &backup))
+                .await?;
         } else if manifests.staged.is_some() {
             let staged = names::staged_manifest_path();
-            self.runner.execute(&["rename", &staged, &backup]).await?;
+            self.runner
+                .execute(Command::rename(&staged, &backup))
+                .await?;
         }
-        self.runner.execute(&["rename", &original, &stopped]).await
+        self.runner
+            .execute(Command::rename(&original, &stopped))
+            .await
     }
 
     /// Unlocks the database, and moves the stopped manifest back if it was active before the run.
@@ -422,7 +426,7 @@ impl StaticPodNode {
         if self.runner.is_missing(database).await? {
             return Ok(true);
         }
-        let lines = self.runner.run(&["lock", database, "--test"], None).await?;
+        let lines = self.runner.send(Command::test_lock(database)).await?;
         Ok(matches!(lines.first(), Some(Outcome::Lock { .. })))
     }
 
@@ -447,33 +451,33 @@ impl StaticPodNode {
             to = names::backup_manifest_path(&base::stamp::stamp(jiff::Timestamp::now()));
         }
         let stopped = names::stopped_manifest_path();
-        self.runner.execute(&["rename", &stopped, &to]).await
+        self.runner.execute(Command::rename(&stopped, &to)).await
     }
 
     /// Moves a manifest into or out of the kubelet's directory. Never replaces a file.
     async fn move_manifest(&self, from: &str, to: &str) -> Result<(), NodeError> {
         if !self.runner.has_separate_mounts() {
-            let args = ["mkdir", names::BACKUP_DIR, "--", "rename", from, to];
-            return self.runner.execute(&args).await;
+            return self
+                .runner
+                .execute(Command::mkdir(names::BACKUP_DIR).then(Command::rename(from, to)))
+                .await;
         }
         // A helper pod mounts the two directories separately, and a rename cannot cross mounts. So copy,
         // verify and delete instead. The kubelet ignores the temporary names, which start with a dot.
         let directory = from.rsplit_once('/').map_or("", |(directory, _)| directory);
         let now = jiff::Timestamp::now().as_millisecond();
         let hidden_original = format!("{directory}/.kubectl-etcd-moved-{now}");
-        let lines = self.runner.query(&["stat", from]).await?;
+        let lines = self.runner.query(Command::stat(from)).await?;
         let Some(Outcome::Stat(stat)) = lines.first() else {
             return Err(self.unexpected(format!("cannot read the size of {from}")));
         };
-        let length = stat.size_bytes.to_string();
-        // `same` compares `length` bytes from offset 0, and `release` deletes the file.
         let commands = [
-            &["write", to, "--from", from, "--like", from, "--new"][..],
-            &["rename", from, &hidden_original],
-            &["same", &hidden_original, to, "0", &length],
-            &["release", &hidden_original],
+            Command::copy(from, to).like(from).if_new(),
+            Command::rename(from, &hidden_original),
+            Command::compare_part(&hidden_original, to, 0, stat.size_bytes),
+            Command::release(&hidden_original),
         ];
-        self.runner.execute(&commands.join(&"--")).await
+        self.runner.execute(commands.into_iter().collect()).await
     }
 }
 

@@ -4,7 +4,7 @@
 //! reports the obstacles to moving them, such as a second manifest for the same pod.
 
 use kubernetes::pod_from_yaml;
-use node_helper::{Kind, Outcome};
+use node_helper::{Command, Kind, Outcome, Reply as _};
 use planner::RefusalId;
 
 use super::manifest::Manifest;
@@ -65,14 +65,13 @@ impl Manifests {
 /// Lists the kubelet's and the backup directory, then reads the manifests. The kubelet's kubeconfig
 /// and `/etc/hosts` are read too, because they show which API server the kubelet uses.
 pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
-    let args = [
-        &["stat", names::MANIFEST_DIR][..],
-        &["tree", names::MANIFEST_DIR, "--flat", "--if-there"],
-        &["tree", names::BACKUP_DIR, "--flat", "--if-there"],
-        &lock_holders::COUNT_COMMAND,
+    let commands = [
+        Command::stat(names::MANIFEST_DIR),
+        Command::list(names::MANIFEST_DIR).if_there(),
+        Command::list(names::BACKUP_DIR).if_there(),
+        lock_holders::count(),
     ];
-    // The helper takes several commands in one request, separated by `--`.
-    let lines = runner.query(&args.join(&"--")).await?;
+    let lines = runner.query(commands.into_iter().collect()).await?;
     let mut manifests = Manifests {
         is_database_locked_by_us: lock_holders::any_found(&lines),
         ..Manifests::default()
@@ -133,10 +132,16 @@ pub(super) async fn read_files(
     runner: &dyn HelperRunner,
     paths: &[String],
 ) -> Result<Vec<(String, String)>, NodeError> {
-    let commands = Vec::from_iter(paths.iter().map(|path| ["read", path, "--if-there"]));
-    let lines = runner.query(&commands.join(&"--")).await?;
+    let lines = runner
+        .query(
+            paths
+                .iter()
+                .map(|it| Command::read(it).if_there())
+                .collect(),
+        )
+        .await?;
     let with_text = |path: &String| {
-        let bytes = node_helper::read_content(&lines, path)?;
+        let bytes = lines.content(path)?;
         Some((path.clone(), String::from_utf8_lossy_owned(bytes)))
     };
     Ok(paths.iter().filter_map(with_text).collect())

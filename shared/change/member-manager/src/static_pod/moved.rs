@@ -2,8 +2,8 @@
 
 //! Treats a manifest that the operator moved away as the manifest of a stopped member.
 
-use machine::HELPER_INPUT;
 use model::MovedManifest;
+use node_helper::Command;
 use planner::RefusalId;
 
 use super::manifest::Manifest;
@@ -56,16 +56,11 @@ impl StaticPodNode {
             return Ok(());
         };
         let to = names::stopped_manifest_path();
-        let write = [
-            "write",
-            &to,
-            "--from",
-            HELPER_INPUT,
-            "--like",
-            from,
-            "--new",
-        ];
-        let args = [&["mkdir", names::BACKUP_DIR][..], &write].join(&"--");
-        self.runner.execute_with_input(&args, &manifest.text).await
+        let write = Command::write(&to, manifest.text.as_bytes())
+            .like(from)
+            .if_new();
+        self.runner
+            .execute(Command::mkdir(names::BACKUP_DIR).then(write))
+            .await
     }
 }

@@ -3,13 +3,12 @@
 //! Changes the quota by replacing the manifest in one step, as `kubeadm upgrade` does. The kubelet
 //! then restarts etcd even if this process is killed.
 
-use machine::HELPER_INPUT;
-
 use super::manifest_edit::edit_command_line;
 use super::names;
 use super::node::StaticPodNode;
 use crate::NodeError;
 use crate::quota::{Direction, FileEdit, QuotaChange, QuotaPlan, quota_refusal};
+use node_helper::Command;
 
 impl StaticPodNode {
     pub(super) async fn quota_plan(&self, bytes: u64) -> Result<QuotaPlan, NodeError> {
@@ -39,8 +38,9 @@ impl StaticPodNode {
         let current = current.map(|(_, manifest)| manifest.text.as_str());
         let wanted = edit.target_content(direction, current, &self.display_name())?;
         if let Some(text) = wanted.filter(|_| wanted != current) {
-            let words = ["write", &edit.path, "--from", HELPER_INPUT];
-            self.runner.execute_with_input(&words, text).await?;
+            self.runner
+                .execute(Command::write(&edit.path, text.as_bytes()))
+                .await?;
         }
         Ok(())
     }

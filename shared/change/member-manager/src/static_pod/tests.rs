@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use kubernetes::EtcdPod;
-use machine::HELPER_INPUT;
 use node_helper::Outcome;
 
 use super::names;
@@ -100,8 +99,8 @@ impl Disk {
                 }
                 None => failed(2),
             },
-            ["write", path, "--from", HELPER_INPUT, ..] => {
-                let text = files.get(HELPER_INPUT).cloned().unwrap();
+            ["write", path, "--from", node_helper::INPUT, ..] => {
+                let text = files.get(node_helper::INPUT).cloned().unwrap();
                 files.insert(path.to_owned(), text);
                 format!(r#"{{"did":"write","path":"{path}","ok":true,"bytes":1}}"#)
             }
@@ -148,10 +147,11 @@ impl HelperRunner for TestRunner {
         "here"
     }
 
-    async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
+    async fn send(&self, command: node_helper::Command) -> Result<Vec<Outcome>, NodeError> {
+        let (args, content) = (command.words(), command.input());
         if let Some(bytes) = content {
             self.disk
-                .put(HELPER_INPUT, std::str::from_utf8(bytes).unwrap());
+                .put(node_helper::INPUT, std::str::from_utf8(bytes).unwrap());
         }
         let mut output = String::new();
         for command in args.split(|word| *word == "--") {
@@ -171,8 +171,8 @@ impl HelperRunner for TestRunner {
         Ok(String::new())
     }
 
-    async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
-        let test: Vec<&str> = args.iter().copied().chain(["--test"]).collect();
+    async fn start_lock_holder(&self, database: &str) -> Result<Vec<Outcome>, NodeError> {
+        let test = ["lock", database, "--test"];
         let output = node_helper::parse(&self.disk.run(&test)).unwrap();
         if matches!(output[..], [Outcome::Lock { .. }]) {
             self.disk.is_database_locked.set(true);
@@ -277,7 +277,7 @@ async fn a_replacement_killed_between_any_two_changes_can_be_resumed() {
         assert!(!manifests.is_database_locked_by_us, "{allowed_changes}");
         // Only the new manifest and the backup of the old one remain.
         let backup = names::backup_manifest_path(STAMP);
-        let wanted = [&backup, &manifest_path(), HELPER_INPUT, DATABASE].map(str::to_owned);
+        let wanted = [&backup, &manifest_path(), node_helper::INPUT, DATABASE].map(str::to_owned);
         assert_eq!(disk.names(), wanted, "{allowed_changes}");
         assert_eq!(
             disk.files.borrow()[&backup],

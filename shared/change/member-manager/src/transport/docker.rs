@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use docker_client::{Engine, EngineError};
 use machine::Machine;
 use machine::container::{HelperSpec, Lifetime, Reach, StartError, cleanup, names};
-use node_helper::Outcome;
+use node_helper::{Command, Outcome};
 use serde_json::Value;
 
 use crate::NodeError;
@@ -52,11 +52,13 @@ impl HelperRunner for DockerRunner<'_> {
         &self.description
     }
 
-    async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
+    async fn send(&self, command: Command) -> Result<Vec<Outcome>, NodeError> {
         let is_suitable =
             |helper: &HelperContainer| helper.image == self.image && helper.mounts == self.mounts;
-        self.request(is_suitable, async |runner| runner.run(args, content).await)
-            .await
+        self.request(is_suitable, async |runner| {
+            runner.send(command.clone()).await
+        })
+        .await
     }
 
     async fn machine(&self) -> Result<Arc<dyn Machine>, NodeError> {
@@ -72,8 +74,10 @@ impl HelperRunner for DockerRunner<'_> {
     }
 
     /// Starts the container that locks the database. The output is empty if one is already running.
-    async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+    async fn start_lock_holder(&self, database: &str) -> Result<Vec<Outcome>, NodeError> {
         let holder = names::lock_holder_name(self.container);
+        let lock = Command::lock(database);
+        let args = &lock.words();
         let id = match self.create_holder(&holder, args).await {
             // An earlier lock holder has the name. It may be running or have exited.
             Err(NodeError::Engine(EngineError::InConflict { .. })) => {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use kubernetes::stateful_set::{MemberPod, PodError};
 use machine::Machine;
-use node_helper::Outcome;
+use node_helper::{Command, Outcome};
 use planner::{Refusal, RefusalId};
 use tokio::sync::Mutex;
 
@@ -111,11 +111,8 @@ impl HelperRunner for EphemeralRunner {
         true
     }
 
-    async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
-        self.connect(&REQUEST_AGENT_ARGS)
-            .await?
-            .run(args, content)
-            .await
+    async fn send(&self, command: Command) -> Result<Vec<Outcome>, NodeError> {
+        self.connect(&REQUEST_AGENT_ARGS).await?.send(command).await
     }
 
     async fn machine(&self) -> Result<Arc<dyn Machine>, NodeError> {
@@ -130,10 +127,10 @@ impl HelperRunner for EphemeralRunner {
             .await
     }
 
-    async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+    async fn start_lock_holder(&self, database: &str) -> Result<Vec<Outcome>, NodeError> {
         self.connect(&["agent"])
             .await?
-            .start_lock_holder(args)
+            .start_lock_holder(database)
             .await
     }
 

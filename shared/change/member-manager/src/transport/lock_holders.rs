@@ -5,7 +5,7 @@
 
 use kubernetes::helper_pod::PROGRAM;
 use machine::HELPER_NAME;
-use node_helper::Outcome;
+use node_helper::{Command, Outcome};
 
 use super::runner::HelperRunner;
 use crate::NodeError;
@@ -13,21 +13,23 @@ use crate::NodeError;
 /// The helper's process name in a pod and on a machine.
 pub const PROCESS_NAMES: [&str; 2] = [PROGRAM, HELPER_NAME];
 
-/// The helper command that counts lock holders.
-pub(crate) const COUNT_COMMAND: [&str; 3] = ["holders", PROCESS_NAMES[0], PROCESS_NAMES[1]];
+pub(crate) fn count() -> Command {
+    Command::count_holders(PROGRAM, HELPER_NAME)
+}
 
-/// Whether the output of that command reports a lock holder.
+/// Whether the output of [`count`] reports a lock holder.
 pub(crate) fn any_found(lines: &[Outcome]) -> bool {
     let found = |line: &Outcome| matches!(line, Outcome::Holders { found: 1.. });
     lines.iter().any(found)
 }
 
 pub async fn any_running(runner: &dyn HelperRunner) -> Result<bool, NodeError> {
-    Ok(any_found(&runner.query(&COUNT_COMMAND).await?))
+    Ok(any_found(&runner.query(count()).await?))
 }
 
 /// Kills all lock holders and waits until they have exited.
 pub async fn kill_all(runner: &dyn HelperRunner) -> Result<(), NodeError> {
-    let args: Vec<&str> = COUNT_COMMAND.into_iter().chain(["--end"]).collect();
-    runner.execute(&args).await
+    runner
+        .execute(Command::end_holders(PROGRAM, HELPER_NAME))
+        .await
 }

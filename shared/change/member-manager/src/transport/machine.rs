@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use machine::{CommandOutput, Machine};
-use node_helper::Outcome;
+use node_helper::{Command, Outcome};
 
 use super::lock_holders;
 use super::runner::HelperRunner;
@@ -63,8 +63,8 @@ impl MachineRunner {
         path: &str,
     ) -> Result<String, NodeError> {
         for candidate in candidates(program, path) {
-            let args = ["exec", &candidate, "--version"];
-            let call = self.machine.run_helper(&args, /* input */ &[]);
+            let command = Command::exec(&[&candidate, "--version"]);
+            let call = self.machine.run_helper(&command);
             let output = self.with_deadline(call).await?;
             if output.code == Some(0) {
                 return Ok(String::from_utf8_lossy_owned(output.stdout));
@@ -110,11 +110,9 @@ impl HelperRunner for MachineRunner {
         Ok(real.await?.unwrap_or_else(|_| folder.to_owned()))
     }
 
-    async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
-        if let Some(remote) = self.machine.remote() {
-            self.with_deadline(remote.check_detach()).await?;
-        }
-        let helper = self.machine.run_helper(args, content.unwrap_or_default());
+    async fn send(&self, command: Command) -> Result<Vec<Outcome>, NodeError> {
+        self.with_deadline(self.machine.check_detach()).await?;
+        let helper = self.machine.run_helper(&command);
         self.parse_output(&self.with_deadline(helper).await?)
     }
 
@@ -125,11 +123,15 @@ impl HelperRunner for MachineRunner {
     }
 
     /// Starts a helper that keeps etcd's database locked. Returns nothing if one already runs.
-    async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+    async fn start_lock_holder(&self, database: &str) -> Result<Vec<Outcome>, NodeError> {
         if self.is_database_locked_by_us().await? {
             return Ok(Vec::new());
         }
-        self.parse(&self.with_deadline(self.machine.detach_helper(args)).await?)
+        self.parse(
+            &self
+                .with_deadline(self.machine.detach_helper(&Command::lock(database).words()))
+                .await?,
+        )
     }
 
     async fn is_database_locked_by_us(&self) -> Result<bool, NodeError> {

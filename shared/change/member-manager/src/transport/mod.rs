@@ -12,4 +12,4 @@ mod runner;
 
 pub use connections::Connections;
 pub use machine::MachineRunner;
-pub use runner::{HelperRunner, ensure_success, find_stat, reports_absent};
+pub use runner::{HelperRunner, ensure_success};

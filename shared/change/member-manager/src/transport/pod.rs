@@ -15,7 +15,7 @@ use jiff::Timestamp;
 use kubernetes::KubeTarget;
 use kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
 use machine::CommandOutput;
-use node_helper::Outcome;
+use node_helper::{Command, Outcome};
 use planner::{Refusal, RefusalId};
 
 use super::machine::{DEADLINE, REQUEST_AGENT_ARGS};
@@ -83,8 +83,7 @@ impl PodRunner {
     /// Sends a request without retrying. If no connection is idle, starts the pod if needed and connects.
     async fn send_once(
         &self,
-        args: &[&str],
-        content: &[u8],
+        command: &Command,
         deadline: Duration,
     ) -> Result<(MachineRunner, CommandOutput), HelperPodError> {
         let machine = match self.connections.take(|()| true) {
@@ -96,7 +95,7 @@ impl PodRunner {
                 pod.connect_agent(&REQUEST_AGENT_ARGS, deadline).await?
             }
         };
-        let response = tokio::time::timeout(deadline, machine.run_helper(args, content)).await;
+        let response = tokio::time::timeout(deadline, machine.run_helper(command)).await;
         let node = self.node.clone();
         let Ok(Ok(output)) = response else {
             return Err(HelperPodError::NoResponse { node });
@@ -109,15 +108,15 @@ impl PodRunner {
     /// first attempts give up early and reconnect.
     async fn send_with_retries(
         &self,
-        args: &[&str],
+        command: &Command,
     ) -> Result<(MachineRunner, CommandOutput), HelperPodError> {
         for _ in 0..READ_ATTEMPTS {
-            match self.send_once(args, &[], READ_DEADLINE).await {
+            match self.send_once(command, READ_DEADLINE).await {
                 Err(error) if error.is_unanswered() => {}
                 result => return result,
             }
         }
-        self.send_once(args, &[], DEADLINE).await
+        self.send_once(command, DEADLINE).await
     }
 }
 
@@ -149,14 +148,13 @@ impl HelperRunner for PodRunner {
         Ok(())
     }
 
-    async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError> {
-        let (runner, output) = if is_repeatable(args) {
-            self.send_with_retries(args).await?
+    async fn send(&self, command: Command) -> Result<Vec<Outcome>, NodeError> {
+        let (runner, output) = if is_repeatable(&command.words()) {
+            self.send_with_retries(&command).await?
         } else {
             // A change is sent only once, so first make sure that the connection still works.
-            self.send_with_retries(&["version"]).await?;
-            self.send_once(args, content.unwrap_or_default(), DEADLINE)
-                .await?
+            self.send_with_retries(&Command::version()).await?;
+            self.send_once(&command, DEADLINE).await?
         };
         runner.parse_output(&output)
     }
@@ -169,8 +167,9 @@ impl HelperRunner for PodRunner {
 
     async fn program_version(&self, program: &str) -> Result<String, NodeError> {
         // Find the image's `PATH` in the first 64 KiB of the helper's own environment.
-        let args = ["cat", "/proc/self/environ", "0", "65536"];
-        let (runner, output) = self.send_with_retries(&args).await?;
+        let (runner, output) = self
+            .send_with_retries(&Command::cat("/proc/self/environ", 0, 64 << 10))
+            .await?;
         let environment = String::from_utf8_lossy(&output.stdout);
         let mut variables = environment.split('\0');
         let path = variables.find_map(|pair| pair.strip_prefix("PATH="));
@@ -179,12 +178,17 @@ impl HelperRunner for PodRunner {
 
     /// Starts the process that holds the file lock on etcd's database, in a pod of its own. Returns
     /// its first output, which is empty if a holder already runs.
-    async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
+    async fn start_lock_holder(&self, database: &str) -> Result<Vec<Outcome>, NodeError> {
         if self.is_database_locked_by_us().await? {
             return Ok(Vec::new());
         }
         self.stop_lock_holder().await?; // Removes the pod of a holder that has exited.
-        let spec = self.spec(self.lock_holder_name(), args, /* deadline */ None);
+        let lock = Command::lock(database);
+        let spec = self.spec(
+            self.lock_holder_name(),
+            &lock.words(),
+            /* deadline */ None,
+        );
         match HelperPod::start(&self.api, &spec, &self.helper_binary).await {
             Ok(pod) => {
                 // The pod outlives this process, and a later process finds the pod by name.
@@ -193,7 +197,7 @@ impl HelperRunner for PodRunner {
             }
             // The holder failed and exited. Test the lock in the pod that serves requests to learn why.
             Err(HelperPodError::Ended { .. }) => {
-                let output = self.run(&[args, &["--test"]].concat(), None).await?;
+                let output = self.send(Command::test_lock(database)).await?;
                 // If the lock has become free, the caller can try again.
                 let is_lock_free = matches!(output.first(), Some(Outcome::Lock { .. }));
                 Ok(if is_lock_free { Vec::new() } else { output })

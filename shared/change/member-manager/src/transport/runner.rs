@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use machine::Machine;
-use node_helper::{Kind, Outcome, Stat};
+use node_helper::{Command, Kind, Outcome};
 
 use crate::NodeError;
 
@@ -17,10 +17,8 @@ pub trait HelperRunner {
     /// A description of the member, for messages.
     fn description(&self) -> &str;
 
-    /// Runs commands that are separated by `--`, and stops at the first failure. Returns at least one
-    /// line of output, including that of a failed command. The helper can read `content` at
-    /// [`HELPER_INPUT`](machine::HELPER_INPUT).
-    async fn run(&self, args: &[&str], content: Option<&[u8]>) -> Result<Vec<Outcome>, NodeError>;
+    /// Returns at least one line of output, including that of a failed command.
+    async fn send(&self, command: Command) -> Result<Vec<Outcome>, NodeError>;
 
     /// A connection on which the inspector can read the member's files.
     async fn machine(&self) -> Result<Arc<dyn Machine>, NodeError> {
@@ -31,23 +29,19 @@ pub trait HelperRunner {
     }
 
     /// Runs commands that must succeed, and returns their output.
-    async fn query(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError> {
-        ensure_success(self.description(), self.run(args, None).await?)
+    async fn query(&self, command: Command) -> Result<Vec<Outcome>, NodeError> {
+        ensure_success(self.description(), self.send(command).await?)
     }
 
     /// Runs commands that must succeed.
-    async fn execute(&self, args: &[&str]) -> Result<(), NodeError> {
-        self.query(args).await.map(drop)
-    }
-
-    async fn execute_with_input(&self, args: &[&str], input: &str) -> Result<(), NodeError> {
-        let lines = self.run(args, Some(input.as_bytes())).await?;
-        ensure_success(self.description(), lines).map(drop)
+    async fn execute(&self, command: Command) -> Result<(), NodeError> {
+        self.query(command).await.map(drop)
     }
 
     /// Whether the path is known to be absent. A failed `stat` gives false.
     async fn is_missing(&self, path: &str) -> Result<bool, NodeError> {
-        Ok(reports_absent(&self.run(&["stat", path], None).await?))
+        let lines = self.send(Command::stat(path)).await?;
+        Ok(matches!(&lines[..], [Outcome::Stat(stat)] if stat.kind == Kind::Absent))
     }
 
     /// Whether a second request can run at the same time without starting another container.
@@ -79,27 +73,14 @@ pub trait HelperRunner {
     /// It is empty if the helper runs directly on a machine.
     async fn program_version(&self, program: &str) -> Result<String, NodeError>;
 
-    /// Starts a lock holder: a helper that keeps etcd's database locked (`lock FILE`) and outlives
+    /// Starts a lock holder: a helper that keeps etcd's database locked, and outlives
     /// this process. Returns its first output, or no lines if one is already running.
-    async fn start_lock_holder(&self, args: &[&str]) -> Result<Vec<Outcome>, NodeError>;
+    async fn start_lock_holder(&self, database: &str) -> Result<Vec<Outcome>, NodeError>;
 
     /// Whether a lock holder is running, even one that an earlier process started.
     async fn is_database_locked_by_us(&self) -> Result<bool, NodeError>;
 
     async fn stop_lock_holder(&self) -> Result<(), NodeError>;
-}
-
-/// Whether any `stat` in the helper's output found nothing.
-pub fn reports_absent(lines: &[Outcome]) -> bool {
-    let mut lines = lines.iter();
-    lines.any(|line| matches!(line, Outcome::Stat(stat) if stat.kind == Kind::Absent))
-}
-
-pub fn find_stat<'a>(lines: &'a [Outcome], path: &str) -> Option<&'a Stat> {
-    lines.iter().find_map(|line| match line {
-        Outcome::Stat(stat) if stat.path == path => Some(stat),
-        _ => None,
-    })
 }
 
 /// Converts the first failure in the helper's output to an error.

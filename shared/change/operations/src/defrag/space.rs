@@ -127,16 +127,8 @@ async fn free_for_process(context: &Context, member: &MemberView<'_>) -> Option<
     let path = member_manager::DataPaths::from_config(&server.config, "cwd").data_dir;
     let root = if path.starts_with('/') { "root" } else { "" };
     let path = format!("/proc/{}/{root}{path}", server.pid);
-    let output = machine.run_helper(&["space", &path], &[]).await.ok()?;
-    let outcomes = node_helper::parse(&String::from_utf8_lossy(&output.stdout)).ok()?;
-    match outcomes.first()? {
-        node_helper::Outcome::Space {
-            free_bytes,
-            total_bytes,
-            ..
-        } if *total_bytes > 0 => Some(*free_bytes),
-        _ => None,
-    }
+    let space = machine.space(&path).await.ok()?;
+    (space.total_bytes > 0).then_some(space.free_bytes)
 }
 
 /// Whether the member's address is on this machine, which is tested by binding a socket to it.

@@ -3,6 +3,7 @@
 //! Lists and checks a member's database and WAL, for a recovery or before they are set aside. The check
 //! runs on the member's node if possible, and otherwise on copies on this machine.
 
+use machine::queries::{ReadHistory, SummariseMember};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, Write as _};
@@ -258,7 +259,12 @@ impl MemberFiles {
         if listing == self.listing {
             return Ok(NodeCheck::Done);
         }
-        let inspected = workspace.inspect_member(&listing).await?;
+        let query = SummariseMember {
+            snap_dir: workspace.paths.snap_dir().into(),
+            wal_dir: workspace.paths.wal().into(),
+            files: listing.values().map(|file| (&file.path).into()).collect(),
+        };
+        let inspected = workspace.ask(query).await?;
         match inspected.and_then(|summary| check_against_listing(summary, &listing)) {
             Ok(summary) => {
                 (self.listing, self.summary) = (listing, Some(summary));
@@ -404,7 +410,8 @@ pub(crate) async fn read_history(
     workspace: &Workspace,
     copies: &CopyDirectory,
 ) -> Result<Option<WalHistory>, ShownError> {
-    match workspace.inspect_log().await? {
+    let wal_dir = workspace.paths.wal().into();
+    match workspace.ask(ReadHistory { wal_dir }).await? {
         Ok(history) => return Ok(history),
         // The WAL holds Secrets, so the user should know that it leaves its node.
         Err(reason) => context.note(&format!(

@@ -4,11 +4,9 @@
 //! memory and changes nothing.
 
 use base::error::ShownError;
-use etcd_files::{DatabaseSummary, MemberSummary, WalHistory};
+use etcd_files::DatabaseSummary;
+use machine::queries::{CheckDatabase, Probe, Query};
 
-use serde::de::DeserializeOwned;
-
-use super::files::Listing;
 use super::workspace::{Workspace, with_io_timeout};
 
 /// The outer error means that the connection is lost. The inner one says why the inspector gave no
@@ -17,25 +15,13 @@ pub(crate) type InspectorResult<T> = Result<Result<T, String>, ShownError>;
 
 impl Workspace {
     pub(crate) async fn can_inspect(&self) -> Result<bool, ShownError> {
-        Ok(self.inspect::<()>(&["probe"]).await?.is_ok())
-    }
-
-    pub(crate) async fn inspect_member(&self, listing: &Listing) -> InspectorResult<MemberSummary> {
-        let snap = self.paths.snap_dir();
-        let wal = self.paths.wal();
-        let mut arguments = vec!["member", &snap, &wal];
-        arguments.extend(listing.values().map(|file| file.path.as_str()));
-        self.inspect(&arguments).await
-    }
-
-    pub(crate) async fn inspect_log(&self) -> InspectorResult<Option<WalHistory>> {
-        self.inspect(&["log", &self.paths.wal()]).await
+        Ok(self.ask(Probe {}).await?.is_ok())
     }
 
     /// Fails unless the database at `path` is sound.
     pub(crate) async fn verify_database(&self, path: &str) -> Result<DatabaseSummary, ShownError> {
         let action = format!("use the database \"{path}\"");
-        match self.inspect::<DatabaseSummary>(&["database", path]).await? {
+        match self.ask(CheckDatabase { path: path.into() }).await? {
             Ok(summary) if summary.is_sound => Ok(summary),
             Ok(summary) => Err(self.error(
                 &action,
@@ -45,8 +31,8 @@ impl Workspace {
         }
     }
 
-    async fn inspect<T: DeserializeOwned>(&self, arguments: &[&str]) -> InspectorResult<T> {
-        let result = with_io_timeout(async { Ok(self.machine.inspect(arguments).await) }).await;
+    pub(crate) async fn ask<Q: Query>(&self, query: Q) -> InspectorResult<Q::Answer> {
+        let result = with_io_timeout(async { Ok(self.machine.ask(query).await) }).await;
         let connection = self.machine.check_connection();
         connection.map_err(|error| self.error("check the files", error))?;
         Ok(result.unwrap_or_else(|error| Err(error.to_string())))

@@ -2,6 +2,8 @@
 
 //! A member's data directory, and the scratch directory inside it in which a recovery works.
 
+use machine::queries::transfer::Source;
+use node_helper::Command;
 use std::fs::File;
 use std::io::{self, Read as _, Write as _};
 use std::path::Path;
@@ -14,7 +16,6 @@ use indicatif::ProgressBar;
 use jiff::Timestamp;
 use machine::{Machine, Metadata};
 use member_manager::{DataPaths, RECOVERY_DIRECTORY};
-use node_helper::Outcome;
 
 use super::files::local_error;
 
@@ -106,29 +107,17 @@ impl Workspace {
         Ok(segments.map(|(_, metadata)| metadata.modified()).max())
     }
 
-    async fn helper_stdout(&self, command: &[&str], input: &[u8]) -> io::Result<Vec<u8>> {
-        let output = with_io_timeout(self.machine.run_helper(command, input)).await?;
-        if output.code == Some(0) {
-            return Ok(output.stdout);
-        }
-        let text = [output.stdout, output.stderr].concat();
-        let outcomes = node_helper::parse(&String::from_utf8_lossy(&text));
-        Err(match outcomes.as_deref() {
-            Ok([.., Outcome::Failed { errno, .. }]) => node_helper::linux_error(*errno),
-            _ => io::Error::other("the node helper was killed or is from another release"),
-        })
-    }
-
-    pub async fn run_helper(&self, command: &[&str]) -> Result<(), ShownError> {
-        let result = self.helper_stdout(command, &[]).await.map(drop);
-        result.map_err(|error| self.error(&format!("run `{}`", command.join(" ")), error))
+    pub async fn run_helper(&self, command: Command) -> Result<(), ShownError> {
+        let result = with_io_timeout(self.machine.call(&command)).await.map(drop);
+        result.map_err(|error| self.error(&format!("run `{}`", command.words().join(" ")), error))
     }
 
     pub(crate) async fn remove_scratch(&self) -> Result<(), ShownError> {
         if let Some(directory) = &self.wal_scratch_dir {
-            self.run_helper(&["remove-aside", directory]).await?;
+            self.run_helper(Command::remove_aside(directory)).await?;
         }
-        self.run_helper(&["remove-aside", &self.scratch_dir]).await
+        self.run_helper(Command::remove_aside(&self.scratch_dir))
+            .await
     }
 
     /// Copies a file to this machine. The inner error is a read error on the node, as on a failing disk.
@@ -140,11 +129,9 @@ impl Workspace {
         progress: &ProgressBar,
     ) -> Result<io::Result<()>, ShownError> {
         // After a failure, the plain transfer shows which side is at fault.
-        if let Some(remote) = self
-            .machine
-            .remote()
-            .filter(|it| it.round_trip() >= machine::SLOW_ROUND_TRIP && size > 1 << 20)
-            && download_compressed(remote, from, size, to, progress)
+        if self.machine.link().is_slow()
+            && size > 1 << 20
+            && download_compressed(&*self.machine, from, size, to, progress)
                 .await
                 .is_ok()
         {
@@ -157,7 +144,9 @@ impl Workspace {
             .open(to);
         let mut file = file.map_err(local_error(to))?;
         // The zeros at the end of a file are not transferred. `set_len` adds them again below.
-        let reply = self.helper_stdout(&["data-end", from], &[]).await.ok();
+        let reply = with_io_timeout(self.machine.call(&Command::data_end(from)))
+            .await
+            .ok();
         let end = reply
             .and_then(|bytes| bytes.try_into().ok())
             .map_or(size, u64::from_le_bytes);
@@ -182,7 +171,9 @@ impl Workspace {
     }
 
     pub async fn append(&self, to: &str, bytes: &[u8]) -> Result<(), ShownError> {
-        let result = self.helper_stdout(&["append", to], bytes).await.map(drop);
+        let result = with_io_timeout(self.machine.call(&Command::append(to, bytes)))
+            .await
+            .map(drop);
         result.map_err(|error| self.error(&format!("write \"{to}\""), error))
     }
 
@@ -239,9 +230,8 @@ impl Workspace {
         let every_other_part = async |start: u64| {
             for offset in (start..size).step_by(2 * COPY_PART_BYTES as usize) {
                 let length = COPY_PART_BYTES.min(size - offset);
-                let (offset_text, length_text) = (offset.to_string(), length.to_string());
-                let command = ["copy-part", from, to, &offset_text, &length_text];
-                self.run_helper(&command).await?;
+                self.run_helper(Command::copy_part(from, to, offset, length))
+                    .await?;
                 progress.inc(length);
             }
             Ok::<_, ShownError>(())
@@ -256,13 +246,13 @@ pub(crate) async fn with_io_timeout<T>(call: impl Future<Output = io::Result<T>>
 }
 
 async fn download_compressed(
-    remote: &machine::RemoteMachine,
+    machine: &dyn Machine,
     from: &str,
     size: u64,
     to: &Path,
     progress: &ProgressBar,
 ) -> io::Result<()> {
-    let mut download = with_io_timeout(remote.download(&["send", from])).await?;
+    let mut download = with_io_timeout(machine.download(&Source::File(from.into()))).await?;
     let mut file = private_file()
         .write(true)
         .create(true)

@@ -9,8 +9,9 @@ use cluster::access::{DiscoveredNode, running_servers};
 use engine::Context;
 use etcd_api::EtcdClient;
 use futures_util::future::join_all;
-use machine::{Download, Machine, SLOW_ROUND_TRIP};
-use node_helper::Outcome;
+use machine::queries::SaveSnapshot;
+use machine::queries::transfer::{Etcdctl, Source};
+use machine::{Download, Machine};
 
 use super::snapshot_space::lack_of_room;
 
@@ -21,8 +22,7 @@ const SPARE_BYTES: u64 = 256_000_000;
 
 pub(super) struct NodeEtcdctl {
     pub machine: Arc<dyn Machine>,
-    /// The binary and its flags.
-    words: Vec<String>,
+    etcdctl: Etcdctl,
 }
 
 /// The node from which the connections to `endpoint` are made.
@@ -42,9 +42,9 @@ pub(super) async fn size_to_compress(context: &Context, client: &EtcdClient) -> 
     let machine = node_of(context, &client.endpoint().to_string())?
         .machine
         .ok()?;
-    machine
-        .remote()
-        .filter(|it| it.round_trip() >= SLOW_ROUND_TRIP)?;
+    if !machine.link().is_slow() {
+        return None;
+    }
     Some(client.status().await.ok()?.db_size_bytes.unsigned_abs())
         .filter(|it| *it >= MIN_COMPRESSED_BYTES)
 }
@@ -87,39 +87,32 @@ impl NodeEtcdctl {
             .await
             .into_iter()
             .position(|it| it);
-        let mut words = vec![
-            paths.swap_remove(found.ok_or("its node has no etcdctl")?),
-            format!("--endpoints={endpoint}"),
-        ];
+        let path = paths
+            .swap_remove(found.ok_or("its node has no etcdctl")?)
+            .into();
+        let mut flags = vec![format!("--endpoints={endpoint}")];
         let files = node
             .installation
             .clone()
             .and_then(|it| it.certificates)
             .into_iter()
             .flatten();
-        words.extend(
+        flags.extend(
             ["cacert", "cert", "key"]
                 .into_iter()
                 .zip(files)
                 .map(|(flag, path)| format!("--{flag}={path}")),
         );
-        Ok(Self { machine, words })
-    }
-
-    fn command<'a>(&'a self, first: &[&'a str]) -> Vec<&'a str> {
-        first
-            .iter()
-            .copied()
-            .chain(self.words.iter().map(String::as_str))
-            .collect()
+        let etcdctl = Etcdctl { path, flags };
+        Ok(Self { machine, etcdctl })
     }
 
     pub async fn download(&self) -> Result<Download, String> {
-        let remote = self.machine.remote().ok_or("the node is this machine")?;
-        remote
-            .download(&self.command(&["send-snapshot"]))
-            .await
-            .map_err(|error| error.to_string())
+        let download = self
+            .machine
+            .download(&Source::Snapshot(self.etcdctl.clone()))
+            .await;
+        download.map_err(|error| error.to_string())
     }
 
     /// Returns the size and the checksum of the verified file.
@@ -156,28 +149,19 @@ impl NodeEtcdctl {
                 "{directory:?} is in memory, or belongs to etcd or the kubelet"
             ));
         }
-        let output = self
-            .machine
-            .run_helper(&["space", &real], &[])
-            .await
-            .map_err(|error| error.to_string())?;
         // The directory may be on etcd's disk, where a defragmentation needs room for a second database.
         let needed = 2 * database_bytes + SPARE_BYTES;
         let place = format!("{directory:?} on {}", self.machine.name());
-        let disk = match node_helper::parse(&String::from_utf8_lossy(&output.stdout)).as_deref() {
-            Ok(
-                &[
-                    Outcome::Space {
-                        free_bytes,
-                        total_bytes,
-                        ..
-                    },
-                ],
-            ) => DiskSpace {
-                free_bytes,
-                total_bytes,
-            },
-            _ => return Err(format!("the free space of {place} cannot be read")),
+        let Ok(machine::Space {
+            free_bytes,
+            total_bytes,
+        }) = self.machine.space(&real).await
+        else {
+            return Err(format!("the free space of {place} cannot be read"));
+        };
+        let disk = DiskSpace {
+            free_bytes,
+            total_bytes,
         };
         if let Some(reason) = lack_of_room(&place, disk, needed) {
             return Err(format!(
@@ -185,7 +169,10 @@ impl NodeEtcdctl {
             ));
         }
         self.machine
-            .inspect(&self.command(&["save-snapshot", path]))
+            .ask(SaveSnapshot {
+                etcdctl: self.etcdctl.clone(),
+                path: path.into(),
+            })
             .await
     }
 }

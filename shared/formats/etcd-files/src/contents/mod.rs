@@ -20,6 +20,6 @@ pub use database::visit_records;
 pub use facts::{Beginning, Condition, Facts};
 pub use objects::{Change, KeyGroups, KeyMeasure, Keys};
 pub use overlap::{Depth, LogOverlap, Outline, Overlap, RecordOverlap};
-pub use read::{Contents, Location, Query};
+pub use read::{Contents, Location};
 pub use rebuild::LogGap;
 pub use v2_keys::V2Keys;

@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
+use super::database;
 use super::database::Pages;
 use super::facts::{Beginning, Condition, Facts};
 use super::log::Log;
 use super::records::Records;
 use super::replay::Replay;
-use super::{Depth, KeyMeasure, Outline, database};
 use crate::files::{find_files, snapshot_database_index, sorted_file_names};
 use crate::meta_pages::looks_like_bbolt;
 use crate::wal::list_segments;
@@ -29,16 +29,6 @@ pub enum Location {
         database: Option<PathBuf>,
         segments: Vec<PathBuf>,
     },
-}
-
-/// A call of the method of [`Contents`] with the same name, for the inspector on a node.
-#[derive(Debug, Serialize, Deserialize)]
-pub enum Query {
-    Outline(Depth),
-    Overlap(Box<Outline>),
-    KeyGroups,
-    LogGap,
-    Keys(Option<Vec<u16>>, KeyMeasure),
 }
 
 #[derive(Debug, Default)]

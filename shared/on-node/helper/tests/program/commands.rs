@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
-use node_helper::{Kind, Outcome, encode_arguments, frames, parse, read_content};
+use node_helper::{Kind, Outcome, encode_arguments, frames, parse, Reply as _};
 
 struct Fixture {
     folder: tempfile::TempDir,
@@ -294,7 +294,7 @@ fn a_written_file_is_whole_and_reads_back() {
     assert_eq!(fs::metadata(&target).unwrap().mode() & 0o7777, 0o640);
     let (code, lines) = fixture.run(&["read", &target]);
     assert_eq!(code, 0);
-    assert_eq!(read_content(&lines, &target), Some(content));
+    assert_eq!(lines.content(&target), Some(content));
     assert_eq!(
         fixture
             .run(&["write", &target, "--from", &source, "--new"])
@@ -400,8 +400,8 @@ fn head_reads_the_first_segment_and_tolerates_a_missing_directory() {
         "head", &wal, ".wal", "--", "head", &missing, ".wal", "--", "stat", &data,
     ]);
     assert_eq!(code, 0);
-    assert_eq!(read_content(&lines, &wal), Some(vec![7; 65536]));
-    assert_eq!(read_content(&lines, &missing), None);
+    assert_eq!(lines.content(&wal), Some(vec![7; 65536]));
+    assert_eq!(lines.content(&missing), None);
     // A failure is reported, and the next command still runs.
     let file = format!("{wal}/1.wal");
     let (code, lines) = fixture.run(&["head", &file, ".wal", "--", "stat", &data]);

@@ -2,7 +2,6 @@
 
 //! Answers the requests that tell whether a member would start again. The caller has taken away the network.
 
-use std::error::Error;
 use std::fs::{self, DirBuilder};
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, chown, symlink};
@@ -12,11 +11,9 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-use etcd_files::StartCheck;
 use rustix::fs::{Access, Gid, Uid};
 
-use crate::print;
-use crate::requests::{Account, Request, Trial, TrialEnd};
+use crate::{Account, Error, Query as _, Sweep, Trial, TrialEnd};
 
 const TIME_LIMIT: Duration = Duration::from_secs(20);
 /// This is also the name of the process, so that nothing mistakes it for the member.
@@ -27,62 +24,51 @@ const TEMPORARY_DIRECTORIES: [&str; 2] = ["/var/tmp", "/tmp"];
 const SPARE_BYTES: u64 = 256_000_000;
 const KEPT_LINES: usize = 30;
 
-pub fn answer(request: Request) -> Result<(), Box<dyn Error>> {
-    match request {
-        Request::Files {
-            data_dir,
-            wal_dir,
-            pinned,
-            reads_v2,
-        } => {
-            // The member's own work comes first.
-            let _ = rustix::process::nice(10);
-            print(&StartCheck::read(
-                data_dir.as_ref(),
-                wal_dir.as_ref(),
-                pinned.as_deref(),
-                reads_v2,
-            )?)
-        }
-        Request::Access { user, directories } => {
-            become_user(user.as_ref())?;
-            print(
-                &directories
-                    .iter()
-                    .find_map(|it| first_unwritable(it.as_ref())),
-            )
-        }
-        Request::Trial(trial) => {
-            let directory = create_directory(&trial)?;
-            let sweeper = start_sweeper(&directory);
-            // Only this thread loses its privileges, so the main thread can still delete the directory.
-            let end = std::thread::scope(|scope| scope.spawn(|| run(&trial, &directory)).join());
-            fs::remove_dir_all(&directory)?;
-            if let Ok(mut sweeper) = sweeper {
-                let _ = sweeper.kill().and_then(|()| sweeper.wait());
-            }
-            print(&end.map_err(|_| "the trial failed")??)
-        }
-        Request::Sweep(directory) if directory.contains(PREFIX) => {
-            io::copy(&mut io::stdin(), &mut io::sink())?;
-            // The program may still be creating files.
-            std::thread::sleep(Duration::from_secs(1));
-            Ok(fs::remove_dir_all(directory)?)
-        }
-        Request::Sweep(_) => Err("that is not the directory of a trial".into()),
+pub fn find_unwritable(
+    user: Option<&Account>,
+    directories: &[String],
+) -> io::Result<Option<(String, String)>> {
+    become_user(user)?;
+    let found = directories
+        .iter()
+        .find_map(|it| first_unwritable(it.as_ref()));
+    Ok(found.map(|(path, error)| (path.display().to_string(), error)))
+}
+
+pub fn run_trial(trial: &Trial) -> Result<TrialEnd, Error> {
+    let directory = create_directory(trial)?;
+    let sweeper = start_sweeper(&directory);
+    // Only this thread loses its privileges, so the main thread can still delete the directory.
+    let end = std::thread::scope(|scope| scope.spawn(|| run(trial, &directory)).join());
+    fs::remove_dir_all(&directory)?;
+    if let Ok(mut sweeper) = sweeper {
+        let _ = sweeper.kill().and_then(|()| sweeper.wait());
     }
+    Ok(end.map_err(|_| "the trial failed")??)
+}
+
+pub fn sweep(directory: &str) -> Result<(), Error> {
+    if !directory.contains(PREFIX) {
+        return Err("that is not the directory of a trial".into());
+    }
+    io::copy(&mut io::stdin(), &mut io::sink())?;
+    // The program may still be creating files.
+    std::thread::sleep(Duration::from_secs(1));
+    Ok(fs::remove_dir_all(directory)?)
 }
 
 /// Starts a process that outlives this one if the user interrupts the check.
-fn start_sweeper(directory: &Path) -> Result<Child, Box<dyn Error>> {
+fn start_sweeper(directory: &Path) -> Result<Child, Error> {
     let mut command = Command::new("/proc/self/exe");
-    command.arg("next-start").process_group(0);
+    command.arg(Sweep::NAME).process_group(0);
     let mut child = command
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()?;
-    let request = serde_json::to_string(&Request::Sweep(directory.to_string_lossy().into_owned()))?;
+    let request = serde_json::to_string(&Sweep {
+        directory: directory.to_string_lossy().into_owned(),
+    })?;
     if let Some(input) = &mut child.stdin {
         writeln!(input, "{request}")?;
     }
@@ -121,7 +107,7 @@ fn first_unwritable(directory: &Path) -> Option<(PathBuf, String)> {
     })
 }
 
-fn create_directory(trial: &Trial) -> Result<PathBuf, Box<dyn Error>> {
+fn create_directory(trial: &Trial) -> Result<PathBuf, Error> {
     for parent in TEMPORARY_DIRECTORIES
         .into_iter()
         .chain(trial.spare_directory.as_deref())

@@ -8,7 +8,6 @@ use etcd_files::FileCheck;
 use kubernetes::stateful_set::connect_with_shell;
 use kubernetes::{EtcdPod, KubeTarget};
 use model::{FileSystem, LogContent, ProcessState};
-use node_helper::Outcome;
 
 use crate::access::source::machine::read_storage;
 use crate::postmortem::check_on;
@@ -45,17 +44,13 @@ async fn read(target: &KubeTarget, pod: &mut EtcdPod, helper: &[u8]) -> Option<(
         process.config.urls("wal-dir").pop(),
     );
     let files = check_on(machine.as_ref(), &data_dir, wal_dir.as_deref()).await;
-    let space = machine.run_helper(&["space", &data_dir], &[]).await.ok()?;
+    let space = machine.space(&data_dir).await;
+    machine.check_connection().ok()?;
     let mut storage = read_storage(machine.as_ref(), data_dir.clone(), wal_dir).await;
-    if let Ok(
-        &[
-            Outcome::Space {
-                free_bytes,
-                total_bytes,
-                ..
-            },
-        ],
-    ) = node_helper::parse(&String::from_utf8_lossy(&space.stdout)).as_deref()
+    if let Ok(machine::Space {
+        free_bytes,
+        total_bytes,
+    }) = space
     {
         storage.file_system = Some(FileSystem {
             mount_point: data_dir,

@@ -4,12 +4,12 @@
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use base::error::ShownError;
 use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory};
-use machine::{Machine, SLOW_ROUND_TRIP, Socket};
+use machine::{Machine, Socket};
 use model::MetricSample;
 
 use super::Installation;
@@ -79,6 +79,7 @@ pub struct DiscoveredNodes {
     dial_failures: Arc<Mutex<Vec<(Endpoint, EtcdError)>>>,
     /// Metrics from a slow ssh login or an earlier observation, which show whether peers still hear a member.
     early_samples: Arc<Mutex<Vec<MetricSample>>>,
+    download_rate: Arc<Mutex<Option<f64>>>,
 }
 
 impl DiscoveredNodes {
@@ -125,10 +126,11 @@ impl DiscoveredNodes {
         loop {
             tokio::time::sleep(limit / 4).await;
             let machines = self.machines();
-            let pings = machines
-                .iter()
-                .filter_map(|it| it.remote())
-                .map(|it| tokio::time::timeout(limit + it.round_trip(), it.ping()));
+            // This request touches no disk.
+            let ping = &node_helper::Command::version();
+            let pings = machines.iter().filter(|it| !it.is_local());
+            let pings =
+                pings.map(|it| tokio::time::timeout(limit + it.link().round_trip, it.call(ping)));
             let results = futures_util::future::join_all(pings).await;
             let stalled = results.iter().filter(|it| it.is_err()).count();
             if stalled > 0 && (!is_repair || stalled == results.len()) {
@@ -145,19 +147,24 @@ impl DiscoveredNodes {
             .filter_map(|it| it.status.value())
             .any(|it| it.db_size_bytes > 50_000_000);
         if is_large
-            && let Some(remote) = self.machines().first().and_then(|it| it.remote())
-            && remote.round_trip() >= SLOW_ROUND_TRIP
+            && self.download_rate().is_none()
+            && let Some(machine) = self.machines().first().filter(|it| it.link().is_slow())
         {
-            let _ =
-                tokio::time::timeout(Duration::from_secs(10), remote.measure_download_rate()).await;
+            let (began, sample) = (
+                Instant::now(),
+                machine.read_range("/dev/urandom", 0, 512 << 10),
+            );
+            if let Ok(Ok(bytes)) = tokio::time::timeout(Duration::from_secs(10), sample).await {
+                let time = began.elapsed().saturating_sub(machine.link().round_trip);
+                *lock(&self.download_rate) =
+                    Some(bytes.len() as f64 / time.as_secs_f64().max(0.001));
+            }
         }
     }
 
     /// The bytes per second, if they were measured.
     pub fn download_rate(&self) -> Option<f64> {
-        self.machines()
-            .iter()
-            .find_map(|it| it.remote()?.download_rate())
+        *lock(&self.download_rate)
     }
 
     /// Whether a program on a node reaches the members at their URLs.
@@ -219,15 +226,12 @@ impl StreamFactory for DiscoveredNodes {
 
     /// The time to set up a tunnel through a node, which is added to the dial timeout.
     fn overhead(&self) -> Duration {
-        let round_trips = self
-            .machines()
-            .into_iter()
-            .filter_map(|it| Some(it.remote()?.round_trip()));
+        let slowest = self.machines().iter().map(|it| it.link()).max();
         Duration::from_millis(500)
-            + 3 * round_trips
-                .max()
-                .filter(|it| *it >= SLOW_ROUND_TRIP)
+            + 3 * slowest
+                .filter(|it| it.is_slow())
                 .unwrap_or_default()
+                .round_trip
     }
 }
 

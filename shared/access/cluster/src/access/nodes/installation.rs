@@ -5,8 +5,8 @@
 use base::error::ShownError;
 use etcd_api::Endpoint;
 use etcd_api::config::endpoints_or_loopback;
-use machine::Machine;
 use machine::systemd::{RancherServer, Unit};
+use machine::{Machine, NodeFiles};
 use model::{Distribution, EtcdConfig, MovedManifest};
 use net::{Pem, TlsError, TlsMaterial};
 
@@ -45,7 +45,7 @@ impl Installation {
     /// access to the node's. They are kept in memory only.
     pub(crate) async fn read_client_tls(
         &self,
-        machine: &dyn Machine,
+        machine: &dyn NodeFiles,
         given: &TlsMaterial,
     ) -> Result<TlsMaterial, ShownError> {
         let mut tls = given.clone();
@@ -84,7 +84,11 @@ impl Installation {
     }
 }
 
-async fn read_pem(machine: &dyn Machine, role: &'static str, path: &str) -> Result<Pem, TlsError> {
+async fn read_pem(
+    machine: &dyn NodeFiles,
+    role: &'static str,
+    path: &str,
+) -> Result<Pem, TlsError> {
     let origin = match machine.is_local() {
         true => path.to_owned(),
         false => format!("{}{path}", machine.name()),

@@ -20,11 +20,10 @@ pub async fn measure(
     let window_end = tokio::time::sleep(window);
     let counter_paths = find_counter_paths(machine, member).await?;
     let paths = counter_paths.files();
-    let mut arguments = vec!["counters"];
-    arguments.extend(paths.iter().map(String::as_str));
+    let command = node_helper::Command::counters(&Vec::from_iter(paths.iter().map(String::as_str)));
     let read = async || {
-        let output = machine.run_helper(&arguments, /* input */ &[]).await.ok()?;
-        (output.code == Some(0)).then(|| Counters::parse(&String::from_utf8_lossy(&output.stdout)))
+        let output = machine.call(&command).await.ok()?;
+        Some(Counters::parse(&String::from_utf8_lossy(&output)))
     };
     let before = read().await?;
     // Keep the readings at least half a window apart, even if the first one was slow.

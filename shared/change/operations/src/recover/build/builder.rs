@@ -2,6 +2,7 @@
 
 //! What a replay and a restore work with. Neither touches a member's own data.
 
+use node_helper::Command;
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
@@ -35,7 +36,7 @@ impl<'a> Builder<'a> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
         workspace.remove_scratch().await?;
         workspace
-            .run_helper(&["mkdir", &workspace.scratch_dir])
+            .run_helper(Command::mkdir(&workspace.scratch_dir))
             .await?;
         Ok(workspace)
     }

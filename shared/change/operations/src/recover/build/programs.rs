@@ -3,12 +3,13 @@
 //! Finds the programs that a recovery runs on a node: etcdutl or etcdctl to restore a snapshot, and etcd for
 //! the *replay*, in which an isolated etcd applies a member's write-ahead log (WAL).
 
+use node_helper::Command;
 use std::io;
 use std::path::Path;
 
 use base::error::ShownError;
 use engine::{Failure, refuse};
-use machine::{CommandOutput, HELPER_INPUT};
+use machine::CommandOutput;
 use member_manager::{fatal_line, log_message};
 use model::releases::FORCE_PANICS_ON_LEARNER;
 use model::{EtcdConfig, Version};
@@ -79,7 +80,7 @@ pub(crate) struct ReplayRequirements {
     pub stored_version: Option<Version>,
 }
 
-/// A program to run on the node. Normally `path` is its file there. If `path` is `HELPER_INPUT`, the bytes in
+/// A program to run on the node. Normally `path` is its file there. If `path` is `node_helper::INPUT`, the bytes in
 /// `binary` are sent to the node and run from memory.
 #[derive(Default)]
 pub(crate) struct Program {
@@ -92,7 +93,7 @@ pub(crate) struct Program {
 impl Program {
     fn from_memory(binary: Vec<u8>) -> Self {
         Self {
-            path: HELPER_INPUT.to_owned(),
+            path: node_helper::INPUT.to_owned(),
             binary,
             ..Self::default()
         }
@@ -117,10 +118,11 @@ impl Program {
         directory: &str,
         arguments: &[&str],
     ) -> io::Result<CommandOutput> {
-        let mut command = match workspace.host {
-            Host::Pod => vec!["isolate", directory, "--", "exec"],
-            Host::Node | Host::Container => vec!["exec"],
+        let before = match workspace.host {
+            Host::Pod => Command::isolate(directory),
+            Host::Node | Host::Container => Command::default(),
         };
+        let mut command = Vec::new();
         if workspace.host == Host::Node {
             // The shell gets `directory` as `$0`, and the rest of the command as `$@`.
             let script = r#"cd "$0" && exec "$@""#;
@@ -131,7 +133,10 @@ impl Program {
         }
         command.push(&self.path);
         command.extend(arguments);
-        workspace.machine.run_helper(&command, &self.binary).await
+        workspace
+            .machine
+            .run_helper(&before.then(Command::exec(&command).with_input(&self.binary[..])))
+            .await
     }
 
     /// Returns stdout and stderr of a call such as `--version`, whatever its exit code.

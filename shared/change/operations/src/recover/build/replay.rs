@@ -4,6 +4,7 @@
 //! `Source` says which WAL and base the recovery chose. The copies are *staged* (laid out as a data
 //! directory) in a scratch directory on the node of the new cluster's first member.
 
+use node_helper::Command;
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
@@ -89,7 +90,9 @@ impl Builder<'_> {
         }
         let staged = |name: &str| workspace.scratch_path(&format!("member/{name}"));
         for directory in ["", "snap", "wal"] {
-            workspace.run_helper(&["mkdir", &staged(directory)]).await?;
+            workspace
+                .run_helper(Command::mkdir(&staged(directory)))
+                .await?;
         }
         let activity = "copying the log and the database";
         let progress = self.context.progress(activity, Some(0));
@@ -100,15 +103,10 @@ impl Builder<'_> {
                     workspace.scratch_path("repeated"),
                 );
                 workspace
-                    .run_helper(&[
-                        "rename",
-                        &format!("{restored}/member/snap/db"),
-                        &staged("snap/db"),
-                        "--",
-                        "rename",
-                        &restored,
-                        &spent,
-                    ])
+                    .run_helper(
+                        Command::rename(&format!("{restored}/member/snap/db"), &staged("snap/db"))
+                            .then(Command::rename(&restored, &spent)),
+                    )
                     .await?;
             }
             (BaseData::Member(owner), _) => self.stage(owner, "snap/db", None, &progress).await?,

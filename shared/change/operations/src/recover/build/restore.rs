@@ -7,6 +7,7 @@
 //!   It is in the scratch directory at `STAGED_DATABASE`. The snapshot is saved after the cluster starts.
 //! - `upload_and_restore` uploads a snapshot that an earlier step has put on this machine.
 
+use node_helper::Command;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -289,8 +290,9 @@ async fn move_wal_to_its_disk(workspace: &Workspace) -> Result<String, ShownErro
     let Some(target) = &workspace.wal_scratch_dir else {
         return Ok(restored);
     };
-    let recreate = ["remove-aside", target, "--", "mkdir", target];
-    workspace.run_helper(&recreate).await?;
+    workspace
+        .run_helper(Command::remove_aside(target).then(Command::mkdir(target)))
+        .await?;
     for (name, metadata) in workspace.list_files(&restored).await? {
         let (from, to) = (format!("{restored}/{name}"), format!("{target}/{name}"));
         workspace
@@ -299,7 +301,9 @@ async fn move_wal_to_its_disk(workspace: &Workspace) -> Result<String, ShownErro
     }
     // A second log in the data directory would become outdated, and could be taken for the member's own.
     let spent = workspace.scratch_path("copied-wal");
-    workspace.run_helper(&["rename", &restored, &spent]).await?;
+    workspace
+        .run_helper(Command::rename(&restored, &spent))
+        .await?;
     Ok(target.clone())
 }
 
@@ -339,17 +343,9 @@ async fn copy_old_ownership(workspace: &Workspace, wal: &str) -> Result<(), Show
         pairs.push((like_directory, directory));
     }
     // In a pod, the helper already runs as etcd's user, and may not change an owner.
-    let commands = Vec::from_iter(pairs.iter().map(|(old, new)| {
-        [
-            "like",
-            if workspace.host == Host::Pod {
-                new
-            } else {
-                old
-            },
-            new,
-            "--private",
-        ]
-    }));
-    workspace.run_helper(&commands.join(&"--")).await
+    let is_pod = workspace.host == Host::Pod;
+    let commands = pairs
+        .iter()
+        .map(|(old, new)| Command::copy_owner(if is_pod { new } else { old }, new));
+    workspace.run_helper(commands.collect()).await
 }

@@ -9,6 +9,7 @@ use diagnosis::distributions::rancher::reset::{ETCD_DATA_PATH, JOIN_CONFIG};
 use engine::{Failure, refuse};
 use machine::systemd::SettingSource;
 use model::Distribution;
+use node_helper::Command;
 use planner::{Refusal, RefusalId};
 use recovery::gate::Clearance;
 use recovery::{Loss, Uncertainty};
@@ -114,7 +115,9 @@ impl Recovery {
         let [used, unused] =
             [USED_SNAPSHOT, UPLOADED_SNAPSHOT].map(|it| workspace.scratch_path(it));
         if workspace.metadata(&used).await?.is_some() {
-            workspace.run_helper(&["rename", &used, &unused]).await?;
+            workspace
+                .run_helper(Command::rename(&used, &unused))
+                .await?;
         }
         let keep = format!(
             "To keep them, run `{}`, and then check the cluster.",

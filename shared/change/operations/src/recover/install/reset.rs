@@ -11,6 +11,7 @@ use base::error::ShownError;
 use engine::journal::Event;
 use engine::{Failure, refuse, stamp};
 use jiff::Timestamp;
+use node_helper::Command;
 use planner::{Refusal, RefusalId};
 
 use super::rancher::{RESET_MARK, USED_SNAPSHOT};
@@ -85,7 +86,7 @@ impl Recovery {
         let now = stamp(Timestamp::now());
         let set_aside = async |path: &str| {
             workspace
-                .run_helper(&["rename", path, &format!("{path}.before-{now}")])
+                .run_helper(Command::rename(path, &format!("{path}.before-{now}")))
                 .await
         };
         // The reset can have written the backup's files there. A start takes a missing file from the datastore.
@@ -109,17 +110,19 @@ impl Recovery {
             if workspace.metadata(&own).await?.is_some() {
                 set_aside(&own).await?;
             }
-            workspace.run_helper(&["rename", &copy, &own]).await?;
+            workspace.run_helper(Command::rename(&copy, &own)).await?;
         }
         if workspace.metadata(&data).await?.is_some() {
             let failed = format!("{data}-old-{}-failed", Timestamp::now().as_second());
-            workspace.run_helper(&["rename", &data, &failed]).await?;
+            workspace
+                .run_helper(Command::rename(&data, &failed))
+                .await?;
             self.context.note(&format!(
                 "kept the result of the failed restore as {failed}"
             ));
         }
         if let Some((path, _)) = old {
-            workspace.run_helper(&["rename", &path, &data]).await?;
+            workspace.run_helper(Command::rename(&path, &data)).await?;
         }
         let mark = workspace.scratch_path(RESET_MARK);
         if workspace.metadata(&mark).await?.is_some() {

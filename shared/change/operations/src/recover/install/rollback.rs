@@ -6,6 +6,7 @@
 //! - `Start` is unfinished, and the new WAL holds no write.
 //! - `--destroyed` names the first member, and no other member has begun to join.
 
+use node_helper::Command;
 use std::time::Duration;
 
 use base::error::ShownError;
@@ -246,7 +247,7 @@ impl Recovery {
             }
             for (path, old) in self.old_data_paths(&workspace.paths) {
                 if workspace.metadata(&old).await?.is_some() {
-                    workspace.run_helper(&["rename", &old, &path]).await?;
+                    workspace.run_helper(Command::rename(&old, &path)).await?;
                 }
             }
         }

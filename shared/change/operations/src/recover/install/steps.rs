@@ -4,6 +4,7 @@
 //! restores the best surviving data (the *source*) on one member (the *first member*), which starts a new
 //! cluster. A `position` is an index into `Recovery::members`.
 
+use node_helper::Command;
 use std::path::PathBuf;
 
 use base::error::ShownError;
@@ -202,12 +203,11 @@ impl Recovery {
         let new = workspace
             .paths
             .renames_from(&workspace.scratch_path("restored"), &self.record.stamp);
-        let commands = Vec::from_iter(
-            old.iter()
-                .chain(&new)
-                .map(|(from, to)| ["rename", from, to]),
-        );
-        workspace.run_helper(&commands.join(&"--")).await?;
+        let renames = old
+            .iter()
+            .chain(&new)
+            .map(|(from, to)| Command::rename(from, to));
+        workspace.run_helper(renames.collect()).await?;
         for (from, to) in old {
             self.context.write_event(Event::SetAside { from, to })?;
         }

@@ -3,6 +3,7 @@
 //! The tokens and the certificates of RKE2 and k3s servers in a recovery. The restored data has its own CAs and
 //! keys, which only the token that it was written with decrypts.
 
+use node_helper::Command;
 use std::path::Path;
 
 use base::error::ShownError;
@@ -113,7 +114,7 @@ impl Recovery {
             if workspace.metadata(&aside).await?.is_some()
                 && workspace.metadata(&path).await?.is_none()
             {
-                workspace.run_helper(&["rename", &aside, &path]).await?;
+                workspace.run_helper(Command::rename(&aside, &path)).await?;
             }
         }
         Ok(())
@@ -132,7 +133,7 @@ impl Recovery {
     async fn rename_once(&self, member: &Member, from: &str, to: &str) -> Result<(), Failure> {
         let (_, workspace) = member.node_and_workspace()?;
         if workspace.metadata(from).await?.is_some() && workspace.metadata(to).await?.is_none() {
-            workspace.run_helper(&["rename", from, to]).await?;
+            workspace.run_helper(Command::rename(from, to)).await?;
             self.context
                 .note(&format!("renamed {from} of {} to {to}", member.name()));
         }

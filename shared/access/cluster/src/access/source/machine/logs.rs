@@ -2,8 +2,6 @@
 
 //! Reads the end of etcd's log on a node, from the files of the kubelet or Docker, or from journald.
 
-use std::time::Duration;
-
 use etcd_logs::MemberState;
 use jiff::Timestamp;
 use machine::Machine;
@@ -13,8 +11,6 @@ use model::LogTail;
 const TAIL_BYTES: u64 = 256 << 10;
 /// A run with a longer log has finished starting, so the run before it need not be read.
 const STARTUP_LINES: usize = 200;
-/// On a failing disk, journalctl may never finish.
-const JOURNAL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The log of one run of etcd's container in a static pod.
 #[derive(Clone, Debug, PartialEq)]
@@ -143,30 +139,5 @@ pub async fn file_tail(machine: &dyn Machine, path: &str) -> Option<LogTail> {
             false => format!("{path} on {}", machine.name()),
         },
         lines: complete_lines.map(str::to_owned).collect(),
-    })
-}
-
-/// Reads the end of a unit's journal with its timestamps, because etcd 3.4 omits its own under systemd.
-pub(super) async fn journal_tail(machine: &dyn Machine, unit: &str) -> Option<LogTail> {
-    // Return early without systemd, which sd_booted(3) detects by this directory.
-    machine.metadata("/run/systemd/system").await.ok()?;
-    let command = [
-        "journalctl",
-        "--no-pager",
-        "--quiet",
-        "--output=short-iso",
-        "--lines=400",
-        "--unit",
-        unit,
-    ];
-    let output = tokio::time::timeout(
-        JOURNAL_TIMEOUT + machine.link_allowance(),
-        machine.run(&command),
-    );
-    let output = output.await.ok()?.ok()?;
-    let text = String::from_utf8_lossy(&output.stdout);
-    (output.code == Some(0) && !text.is_empty()).then(|| LogTail {
-        source: format!("journalctl --unit {unit} on {}", machine.name()),
-        lines: text.lines().map(str::to_owned).collect(),
     })
 }

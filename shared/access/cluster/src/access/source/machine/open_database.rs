@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use machine::Machine;
 use model::Distribution;
 use model::{EtcdConfig, ProcessObservation, ProcessState};
-use node_helper::{Kind, Outcome};
+use node_helper::Kind;
 
 use super::process::read_server;
 use crate::access::nodes::Installation;
@@ -79,8 +79,7 @@ async fn check_process(
     }
     // Check twice, because a database looks displaced for a moment while etcd installs a snapshot.
     tokio::time::sleep(SNAPSHOT_INSTALL_TIME).await;
-    // A `ReadPlan` would give the first results again.
-    let machine: &dyn Machine = machine.remote().map_or(machine, |it| it);
+    let machine = machine.uncached();
     let maps = machine.read_text(&maps_file).await.ok()?;
     let is_still_displaced = mapped_database(&maps) == Some(path.as_str())
         && (path.ends_with(DELETED) || was_renamed(machine, pid, &config, &path).await?);
@@ -140,12 +139,8 @@ async fn was_renamed(
 }
 
 async fn kind_and_inode(machine: &dyn Machine, path: String) -> Option<(Kind, u64)> {
-    let output = machine.run_helper(&["stat", &path], &[]).await.ok()?;
-    let lines = node_helper::parse(&String::from_utf8_lossy(&output.stdout)).ok()?;
-    lines.into_iter().find_map(|line| match line {
-        Outcome::Stat(stat) => Some((stat.kind, stat.inode)),
-        _ => None,
-    })
+    let stat = machine.stat(&path).await.ok()?;
+    Some((stat.kind, stat.inode))
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 //! processes from `/proc`. A "service" is the installation's systemd unit. With RKE2, k3s and k0s,
 //! that unit runs the distribution's own program, which in turn runs etcd.
 
+use machine::systemd::journal_tail;
 use std::time::Duration;
 
 use etcd_api::config::may_share_cluster;
@@ -18,7 +19,7 @@ use model::{
 };
 use serde_json::{Value, json};
 
-use super::logs::{PodLog, file_tail, journal_tail, pod_logs, pod_tail};
+use super::logs::{PodLog, file_tail, pod_logs, pod_tail};
 use super::logs::{crash_outside_pod, crash_signature};
 use super::process::{RunningServer, running_servers};
 use crate::access::nodes::Installation;

@@ -2,6 +2,7 @@
 
 //! Reads the raft state with which a stopped member would start, and compares it with the leader's log.
 
+use machine::queries::{FindEntry, ReadLoggedMembers, ReadRaftState};
 use std::io::ErrorKind;
 
 use etcd_files::{
@@ -29,9 +30,17 @@ pub(super) async fn read(machine: &dyn Machine, storage: &StorageFacts) -> Optio
     };
     let segment = format!("{wal_dir}/{name}");
     let path = format!("{}/member/snap/db", storage.data_dir);
-    let (tail, database) = match on_node(machine, &["raft", &segment, &path]).await {
-        Some(states) => states,
-        None => {
+    let (tail, database) = {
+        let query = ReadRaftState {
+            segment: (&segment).into(),
+            database: (&path).into(),
+        };
+        if !machine.is_local()
+            && let Ok(states) = machine.ask(query).await
+        {
+            states
+        } else {
+            // Without the inspector, a few blocks of the files are fetched.
             let segment_bytes = machine.metadata(&segment).await.ok()?.size_bytes;
             let read_segment = |offset, bytes| read_range(machine, &segment, offset, bytes);
             let read_database = |offset, bytes| read_range(machine, &path, offset, bytes);
@@ -106,8 +115,11 @@ pub(super) async fn add_logged_members(
     if raft.is_database_read || raft.log != LogContent::Used || configured.len() >= 3 {
         return None;
     }
-    let members: Option<Vec<_>> = machine
-        .inspect(&["members", &snap_dir, &wal_dir])
+    let members = machine
+        .ask(ReadLoggedMembers {
+            snap_dir: snap_dir.into(),
+            wal_dir: wal_dir.into(),
+        })
         .await
         .ok()?;
     raft.members = members?.into_iter().filter_map(listed_member).collect();
@@ -154,11 +166,12 @@ async fn log_has_entry(machine: &dyn Machine, wal_dir: &str, entry: EntryId) -> 
         parse_segment_name(name).is_some_and(|(_, first_index)| first_index <= entry.index)
     })?;
     let segment = format!("{wal_dir}/{name}");
-    if let Some(found) = on_node(
-        machine,
-        &["find", &segment, &serde_json::to_string(&entry).ok()?],
-    )
-    .await
+    let query = FindEntry {
+        segment: (&segment).into(),
+        entry,
+    };
+    if !machine.is_local()
+        && let Ok(found) = machine.ask(query).await
     {
         return found;
     }
@@ -169,13 +182,4 @@ async fn log_has_entry(machine: &dyn Machine, wal_dir: &str, entry: EntryId) -> 
 
 async fn read_range(machine: &dyn Machine, path: &str, offset: u64, bytes: u64) -> Option<Vec<u8>> {
     machine.read_range(path, offset, bytes).await.ok()
-}
-
-/// Asks the inspector on a remote node. Without it, the caller fetches a few blocks of the files.
-async fn on_node<T: serde::de::DeserializeOwned>(
-    machine: &dyn Machine,
-    arguments: &[&str],
-) -> Option<T> {
-    machine.remote()?;
-    machine.inspect(arguments).await.ok()
 }

@@ -51,7 +51,7 @@ pub async fn attach_storage(
     process: &mut ProcessObservation,
     call_timeout: Duration,
 ) {
-    let call_timeout = call_timeout + machine.link_allowance();
+    let call_timeout = machine.link().deadline(call_timeout);
     // The upload of the inspector needs no paths, so it starts at once.
     let upload = timeout(call_timeout, machine.upload_inspector());
     if let (Ok(Some(mut facts)), _) = tokio::join!(

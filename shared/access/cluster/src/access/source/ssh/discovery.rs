@@ -255,10 +255,7 @@ impl SshDiscovery<'_> {
         }
         port_probe.register_reached_node(&visit);
         // A failing member's log is compared with the leader's, so upload the inspector before the leader is known.
-        if machine
-            .remote()
-            .is_some_and(|it| it.round_trip() >= machine::SLOW_ROUND_TRIP)
-        {
+        if machine.link().is_slow() {
             let mut has_failing_member = self.options.has_failing_member.subscribe();
             tokio::spawn(async move {
                 if has_failing_member.wait_for(|it| *it).await.is_ok() {
@@ -282,7 +279,7 @@ impl SshDiscovery<'_> {
         );
         let (options, limit) = (
             self.options.clone(),
-            self.settings.command_timeout + machine.link_allowance(),
+            machine.link().deadline(self.settings.command_timeout),
         );
         let mut survey = survey(machine, installation.as_ref(), self.tls, options, limit).await;
         for process in &mut survey.processes {

@@ -1,30 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! The requests that tell whether a member would start again, and their answers. The `machine` crate includes this
-//! file too.
+//! Describes a trial start of a program.
 
 use serde::{Deserialize, Serialize};
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Request {
-    /// Answered with a `StartCheck`.
-    Files {
-        data_dir: String,
-        wal_dir: String,
-        /// The meta page of a transaction that the member keeps open.
-        pinned: Option<Vec<u8>>,
-        reads_v2: bool,
-    },
-    /// Answered with the first path below these directories that `user` cannot write, and the error.
-    Access {
-        user: Option<Account>,
-        directories: Vec<String>,
-    },
-    /// Answered with a [`TrialEnd`].
-    Trial(Trial),
-    /// Deletes the directory of a trial once the input ends. The inspector sends this to a copy of itself.
-    Sweep(String),
-}
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Account {
