@@ -16,9 +16,10 @@ pub use crate::layout::{
 pub use crate::meta_pages::{DEFAULT_PAGE_BYTES, read_metas};
 pub use crate::mvcc::resource_of;
 pub use crate::read_ahead::ReadAheadBuffer;
+pub use crate::tree_walker::{TreeWalker, damaged_page_error};
 pub use crate::wal::{
-    ConfChange, ENTRY_CONF_CHANGE, Frame, FullEntry, Metadata, RecordKind, SnapshotRecord, State,
-    encode_frame, frame_at, messages,
+    ConfChange, ENTRY_CONF_CHANGE, Event, EventReader, Frame, FullEntry, Metadata, OnDamage,
+    RecordKind, SnapshotRecord, State, encode_frame, frame_at, messages,
 };
 
 /// Returns a hash for comparing values within this process. The hash function is seeded randomly, because an

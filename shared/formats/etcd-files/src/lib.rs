@@ -39,6 +39,7 @@ mod snapshot;
 mod source;
 mod state;
 mod summary;
+mod tree_walker;
 mod v2;
 mod wal;
 

@@ -14,8 +14,7 @@ use thiserror::Error;
 
 use crate::files::find_files;
 use crate::raft_snapshot::read_v2_store;
-use crate::read_ahead::ReadAheadBuffer;
-use crate::wal::{self, ENTRY_CONF_CHANGE, Frame, FullEntry, RecordKind, frame_at};
+use crate::wal::{self, ENTRY_CONF_CHANGE, Event, EventReader, FullEntry};
 use crate::{DbError, FileSource, FilesReport, Identity, Member};
 
 /// A store without user keys has a few hundred kilobytes.
@@ -83,24 +82,22 @@ pub fn read_v2_content(
     let snapshot_index = snapshot.and_then(|snapshot| snapshot.index).unwrap_or(0);
 
     let mut changes: Vec<(u64, Change)> = Vec::new();
+    let mut reader = EventReader::default();
     for segment in &wal.segments {
         let file = open(&wal_dir.join(&segment.name))?;
-        let mut reader = ReadAheadBuffer::new(&file);
-        let mut offset = 0;
-        while offset < segment.used_bytes {
-            let Frame::Record(record, next) = frame_at(&mut reader, offset) else {
-                return Err(V2Error::DamagedWal);
-            };
-            offset = next;
-            if record.known_kind() == Some(RecordKind::Entry) {
-                let entry = FullEntry::decode(record.data()).map_err(|_| V2Error::DamagedWal)?;
-                // A new leader overwrites entries that were never committed.
-                changes.truncate(changes.partition_point(|(index, _)| *index < entry.index));
-                if entry.index > snapshot_index {
+        let read = reader.read_checked(&file, segment.used_bytes, |event| {
+            match event {
+                Event::DiscardAfter(kept) => {
+                    changes.truncate(changes.partition_point(|(index, _)| *index <= kept))
+                }
+                Event::Append(entry, _) if entry.index > snapshot_index => {
                     changes.extend(entry.v2_change().map(|change| (entry.index, change)));
                 }
+                _ => {}
             }
-        }
+            Ok(())
+        });
+        read.map_err(|_| V2Error::DamagedWal)?;
     }
 
     let mut content = V2Content {

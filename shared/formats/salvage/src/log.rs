@@ -7,8 +7,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use etcd_files::format::{
-    Frame, FullEntry, ReadAheadBuffer, RecordKind, SnapshotRecord, State, frame_at,
-    sorted_file_names,
+    Event, EventReader, Frame, FullEntry, OnDamage, ReadAheadBuffer, frame_at, sorted_file_names,
 };
 use etcd_files::{
     BOOTSTRAP_TERM, CheckPhase, FileFault, FileFaultKind, FileSource, Progress, Source as _,
@@ -22,9 +21,6 @@ use crate::keys::KeyInterner;
 use crate::memory::{MemoryBudget, WRITE_BYTES};
 use crate::past_reads::reads_past_revision;
 use crate::request::Request;
-
-/// No real WAL reaches this index, so a higher one is invalid.
-const MAX_INDEX: u64 = 1 << 60;
 
 pub(crate) struct Entry {
     pub term: u64,
@@ -73,17 +69,21 @@ impl Log {
             parts: Vec::new(),
             commit: 0,
             force_removed: BTreeMap::new(),
+            discarded: Vec::new(),
             has_skipped_record: false,
             is_restored: false,
             keys,
         };
+        let mut events = EventReader::default();
         for (position, path) in segments.iter().enumerate() {
             let file = FileSource::open(path).map_err(SalvageError::reading(path))?;
             progress(Progress::PhaseStarted {
                 phase: CheckPhase::Log,
                 bytes: file.len(),
             });
-            reader.read_segment(position, &file, memory)?;
+            events.read(&file, OnDamage::EndSegment, &mut |event| {
+                reader.add(event, position, memory)
+            })?;
             progress(Progress::Bytes(file.len()));
         }
         let mut parts = reader.parts;
@@ -174,6 +174,8 @@ struct Reader<'a> {
     parts: Vec<Log>,
     /// The requests that `--force-new-cluster` removed, by index.
     force_removed: BTreeMap<u64, Request>,
+    /// The entries that the next one replaces, with their indexes.
+    discarded: Vec<(u64, Entry)>,
     commit: u64,
     /// Whether a record was skipped since the last entry.
     has_skipped_record: bool,
@@ -182,60 +184,47 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// Reads one WAL file. Skips damaged records, and stops at a frame that cannot be read.
-    fn read_segment(
+    fn add(
         &mut self,
+        event: Event,
         segment: usize,
-        file: &FileSource,
         memory: &mut MemoryBudget,
     ) -> Result<(), SalvageError> {
-        let mut window = ReadAheadBuffer::new(file);
-        let (mut offset, mut crc) = (0, 0);
-        loop {
-            let (record, next) = match frame_at(&mut window, offset) {
-                Frame::Record(record, next) => (record, next),
-                Frame::End => return Ok(()),
-                _ => {
-                    self.has_skipped_record = true;
-                    return Ok(());
-                }
-            };
-            // Each record stores the running checksum, so the next one can be checked on its own.
-            let is_intact = crc32c::crc32c_append(crc, record.data()) == record.crc;
-            let data = record.data();
-            let mut write_count = 0;
-            match record.known_kind() {
-                // This record only carries the checksum over from the previous file, so it is not checked.
-                Some(RecordKind::Crc) => {}
-                _ if !is_intact => self.has_skipped_record = true,
-                Some(RecordKind::Entry) => match FullEntry::decode(data) {
-                    Ok(entry) if (1..MAX_INDEX).contains(&entry.index) => {
-                        write_count = self.add_entry(&entry, segment, offset);
-                    }
-                    _ => self.has_skipped_record = true,
-                },
-                Some(RecordKind::State) => match State::decode(data) {
-                    Ok(state) => self.commit = self.commit.max(state.commit),
-                    Err(_) => self.has_skipped_record = true,
-                },
-                Some(RecordKind::Snapshot) => match SnapshotRecord::decode(data) {
-                    Ok(snapshot) => self.add_snapshot(&snapshot),
-                    Err(_) => self.has_skipped_record = true,
-                },
-                Some(RecordKind::Metadata) => {}
-                None => self.has_skipped_record = true,
+        match event {
+            Event::Append(entry, offset) => {
+                let write_count = self.add_entry(&entry, segment, offset);
+                memory.reserve(write_count * WRITE_BYTES, self.keys)?;
             }
-            memory.reserve(write_count * WRITE_BYTES, self.keys)?;
-            (offset, crc) = (next, record.crc);
+            Event::DiscardAfter(index) => {
+                if let Some(part) = self.parts.last_mut()
+                    && let Some(count) = part.count_until(index)
+                {
+                    self.discarded = (index + 1..).zip(part.entries.drain(count..)).collect();
+                }
+                self.truncate(index);
+            }
+            Event::State(state) => self.commit = self.commit.max(state.commit),
+            Event::Snapshot { at, .. } => {
+                // Only `snapshot restore` records a snapshot before the first election.
+                self.is_restored |= at.term == BOOTSTRAP_TERM;
+                self.commit = self.commit.max(at.index);
+            }
+            Event::Gap => self.has_skipped_record = true,
+            Event::Identity(_) => {}
         }
+        Ok(())
     }
 
-    /// Appends an entry in place of those that it overwrites, and begins a new part after a gap.
+    /// Appends an entry, and begins a new part after a gap.
     /// Returns the number of its writes, at least 1, for the caller's memory budget.
     fn add_entry(&mut self, entry: &FullEntry, segment: usize, offset: u64) -> usize {
         let checksum = crc32c::crc32c(&entry.data);
         self.save_force_removed_requests(entry, checksum);
-        self.drop_overwritten_entries(entry);
+        // If the term changed across skipped records, those records may have overwritten any uncommitted entry.
+        let has_term_changed = self.parts.last().map(Log::last_term) != Some(entry.term);
+        if std::mem::take(&mut self.has_skipped_record) && has_term_changed {
+            self.truncate(self.commit);
+        }
         if self.parts.last().map(Log::last_index) != Some(entry.index - 1) {
             self.parts.push(Log {
                 index_before_first: entry.index - 1,
@@ -274,38 +263,16 @@ impl Reader<'_> {
     /// If `--force-new-cluster` wrote `entry`, moves the writes that it removes to `force_removed`.
     /// Nothing else overwrites an entry with another one of the same term.
     fn save_force_removed_requests(&mut self, entry: &FullEntry, checksum: u32) {
-        let differs_in_same_term = |old: &Entry| old.term == entry.term && old.checksum != checksum;
-        if let Some(part) = self.parts.last_mut()
-            && part.entry(entry.index).is_some_and(differs_in_same_term)
-            && let Some(kept_count) = part.count_until(entry.index - 1)
+        let discarded = std::mem::take(&mut self.discarded);
+        if let Some((index, old)) = discarded.first()
+            && (*index, old.term) == (entry.index, entry.term)
+            && old.checksum != checksum
         {
-            let requests = part.entries.drain(kept_count..).map(|old| old.request);
-            let removed = (entry.index..).zip(requests);
+            let removed = discarded
+                .into_iter()
+                .map(|(index, old)| (index, old.request));
             self.force_removed = removed.filter(|(_, old)| old.changes_keys()).collect();
         }
-    }
-
-    /// Drops the uncommitted entries that a new leader overwrote with `entry`. If the term changed
-    /// across skipped records, those records may have overwritten any uncommitted entry.
-    fn drop_overwritten_entries(&mut self, entry: &FullEntry) {
-        self.truncate(entry.index - 1);
-        let has_term_changed = self.parts.last().map(Log::last_term) != Some(entry.term);
-        if std::mem::take(&mut self.has_skipped_record) && has_term_changed {
-            self.truncate(self.commit);
-        }
-    }
-
-    /// Applies a snapshot record. A snapshot that the leader sent replaces the uncommitted entries.
-    fn add_snapshot(&mut self, snapshot: &SnapshotRecord) {
-        // Only `snapshot restore` records a snapshot before the first election.
-        self.is_restored |= snapshot.term == BOOTSTRAP_TERM;
-        let last_part = self.parts.last();
-        let local_entry = last_part.and_then(|part| part.entry(snapshot.index));
-        let is_from_leader = local_entry.is_none_or(|entry| entry.term != snapshot.term);
-        if snapshot.index > self.commit && is_from_leader {
-            self.truncate(self.commit);
-        }
-        self.commit = self.commit.max(snapshot.index);
     }
 
     fn truncate(&mut self, index: u64) {

@@ -5,7 +5,8 @@
 
 use prost::Message;
 
-/// `etcdserverpb.InternalRaftRequest`, with only the reads of a transaction.
+/// `etcdserverpb.InternalRaftRequest`, with only the reads of a transaction. Unlike `RaftRequest`, it encodes
+/// each comparison again exactly as it was.
 #[derive(Message)]
 struct Request {
     #[prost(message, optional, tag = "6")]

@@ -9,8 +9,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::io;
 
 use etcd_files::ROOT;
+use etcd_files::format::messages::{RaftRequest, Transaction};
 use etcd_files::format::{KeyValue, Revision};
-use prost::Message;
+use prost::Message as _;
 
 use crate::bolt::BoltFile;
 use crate::finish::required_bucket;
@@ -18,58 +19,17 @@ use crate::keys::{ContentDigest, KeyId};
 use crate::request::Request;
 use crate::salvage::Salvage;
 
-/// `etcdserverpb.InternalRaftRequest`, with only the fields that the permission checks depend on.
-#[derive(Message)]
-struct SentRequest {
-    #[prost(message, optional, tag = "6")]
-    transaction: Option<Transaction>,
-    #[prost(message, optional, tag = "100")]
-    header: Option<Header>,
-}
-
-/// `etcdserverpb.RequestHeader`.
-#[derive(PartialEq, Message)]
-struct Header {
-    #[prost(string, tag = "2")]
-    user: String,
-}
-
-/// `etcdserverpb.TxnRequest`.
-#[derive(PartialEq, Message)]
-struct Transaction {
-    #[prost(message, repeated, tag = "2")]
-    success: Vec<Operation>,
-    #[prost(message, repeated, tag = "3")]
-    failure: Vec<Operation>,
-}
-
-/// `etcdserverpb.RequestOp`.
-#[derive(PartialEq, Message)]
-struct Operation {
-    #[prost(message, optional, tag = "2")]
-    put: Option<Put>,
-    #[prost(message, optional, tag = "4")]
-    transaction: Option<()>,
-}
-
-/// `etcdserverpb.PutRequest`.
-#[derive(PartialEq, Message)]
-struct Put {
-    #[prost(int64, tag = "3")]
-    lease: i64,
-    #[prost(bool, tag = "4")]
-    returns_previous: bool,
-}
-
 /// Returns the user who sent `request`, if etcd's patch releases check its permissions differently.
 fn affected_user(request: &[u8]) -> Option<String> {
-    let request = SentRequest::decode(request).ok()?;
-    let Transaction { success, failure } = request.transaction?;
+    let request = RaftRequest::decode(request).ok()?;
+    let Transaction {
+        success, failure, ..
+    } = *request.transaction?;
     let is_affected = success.into_iter().chain(failure).any(|operation| {
         let put = operation.put.unwrap_or_default();
         operation.transaction.is_some() || put.lease != 0 || put.returns_previous
     });
-    is_affected.then(|| request.header.unwrap_or_default().user)
+    is_affected.then(|| String::from_utf8_lossy_owned(request.header.unwrap_or_default().user))
 }
 
 impl Salvage {

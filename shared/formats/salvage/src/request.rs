@@ -6,7 +6,7 @@ use etcd_files::Alarm;
 use etcd_files::format::FullEntry;
 use etcd_files::format::messages::{
     ALARM_DEACTIVATE, ALARM_GET, AuthChange, COMPARE_EQUAL, COMPARE_MOD_REVISION, Compare, Delete,
-    ENTRY_NORMAL, Operation, Put, RaftRequest,
+    Operation, Put, RaftRequest,
 };
 use prost::Message;
 
@@ -73,25 +73,6 @@ enum Change {
     Delete(Box<Delete>),
 }
 
-/// The fields of `etcdserverpb.InternalRaftRequest` that change no data of a client.
-#[derive(Message)]
-struct Envelope {
-    #[prost(message, optional, tag = "100")]
-    header: Option<Header>,
-    #[prost(message, optional, tag = "1012")]
-    login: Option<()>,
-    /// `membershippb.ClusterVersionSetRequest`, which has the encoding of a wrapped string.
-    #[prost(message, optional, tag = "1300")]
-    cluster_version: Option<String>,
-}
-
-/// `etcdserverpb.RequestHeader`.
-#[derive(PartialEq, Message)]
-struct Header {
-    #[prost(uint64, tag = "3")]
-    auth_revision: u64,
-}
-
 /// `etcdserverpb.Request`, with which releases before 3.6 set the cluster version.
 #[derive(Message)]
 struct V2Request {
@@ -104,29 +85,24 @@ struct V2Request {
 impl Request {
     /// Decodes a request, and its sender's authentication revision, which is 0 without a user.
     pub fn from_entry(entry: &FullEntry, keys: &mut KeyInterner) -> (Self, u64) {
-        let data = entry.data.as_slice();
-        let envelope = Envelope::decode(data).unwrap_or_default();
-        let request = match Self::decode_data_request(entry, keys) {
-            Self::Other if envelope.login.is_some() => Self::Login,
-            Self::Other => {
-                // The v2 store keeps the cluster version under the path `/0/version`.
-                let v2 = V2Request::decode(data).ok();
-                let v2_version = v2.filter(|v2| v2.path == "/0/version").map(|v2| v2.value);
-                let version = envelope.cluster_version.or(v2_version);
-                let version = version.and_then(|text| MinorVersion::parse(text.as_bytes()));
-                version.map_or(Self::Other, Self::ClusterVersion)
-            }
-            request => request,
+        let Some(request) = entry.request() else {
+            // The v2 store keeps the cluster version under the path `/0/version`.
+            let v2 = V2Request::decode(entry.data.as_slice()).ok();
+            let version = v2
+                .filter(|it| it.path == "/0/version")
+                .and_then(|it| MinorVersion::parse(it.value.as_bytes()));
+            return (version.map_or(Self::Other, Self::ClusterVersion), 0);
         };
-        (request, envelope.header.unwrap_or_default().auth_revision)
+        let auth_revision = request.header.as_ref().map_or(0, |it| it.auth_revision);
+        (Self::from_request(request, keys), auth_revision)
     }
 
-    /// Decodes a compaction, or a change to keys, leases, alarms or authentication. The rest is `Other`.
-    fn decode_data_request(entry: &FullEntry, keys: &mut KeyInterner) -> Self {
-        let Some(request) = decode(entry) else {
-            return Self::Other;
-        };
-        if let Some(grant) = &request.grant {
+    fn from_request(request: RaftRequest, keys: &mut KeyInterner) -> Self {
+        if request.login.is_some() {
+            return Self::Login;
+        } else if let Some(version) = &request.cluster_version {
+            return MinorVersion::parse(version).map_or(Self::Other, Self::ClusterVersion);
+        } else if let Some(grant) = &request.grant {
             let (lease, ttl_seconds) = (LeaseId(grant.lease), grant.ttl_seconds);
             return Self::Grant { lease, ttl_seconds };
         } else if let Some(revocation) = &request.revocation {
@@ -227,16 +203,11 @@ pub(crate) fn is_before_end(key: &[u8], range_end: &[u8]) -> bool {
 
 /// The value that the write at `position` of an entry puts.
 pub(crate) fn put_value(entry: &FullEntry, position: usize) -> Option<Vec<u8>> {
-    let (change, _) = changes(decode(entry)?).into_iter().nth(position)?;
+    let (change, _) = changes(entry.request()?).into_iter().nth(position)?;
     match change {
         Change::Put(put) => Some(put.value),
         Change::Delete(_) => None,
     }
-}
-
-fn decode(entry: &FullEntry) -> Option<RaftRequest> {
-    let request = RaftRequest::decode(entry.data.as_slice()).ok();
-    request.filter(|_| entry.kind == ENTRY_NORMAL)
 }
 
 fn changes(request: RaftRequest) -> Vec<(Change, Condition)> {

@@ -10,7 +10,7 @@ use std::io::{self, BufWriter, Write as _};
 use std::path::Path;
 
 use cli::system::create_private_dir;
-use etcd_files::format::messages::{Alarm as AlarmRequest, ENTRY_NORMAL};
+use etcd_files::format::messages::{Alarm as AlarmRequest, ENTRY_NORMAL, RaftRequest};
 use etcd_files::format::{
     ConfChange, ENTRY_CONF_CHANGE, FullEntry, Metadata, ReadAheadBuffer, RecordKind, Revision,
     SnapshotRecord, State, encode_frame,
@@ -74,15 +74,6 @@ struct NewRecord {
     lease: i64,
 }
 
-/// `etcdserverpb.InternalRaftRequest`, with the one request that ends a staged WAL.
-#[derive(Message)]
-struct EndMarkerRequest {
-    #[prost(uint64, tag = "1")]
-    id: u64,
-    #[prost(message, optional, tag = "10")]
-    alarm: Option<AlarmRequest>,
-}
-
 /// Encodes the end marker of a staged WAL: an alarm for a member that does not exist. Every release
 /// stores it, whatever the authentication or earlier alarms, and it creates no revision.
 fn encode_end_marker() -> Vec<u8> {
@@ -92,7 +83,12 @@ fn encode_end_marker() -> Vec<u8> {
         kind: ALARM_NO_SPACE,
     };
     let (id, alarm) = (END_OF_REPLAY, Some(alarm));
-    EndMarkerRequest { id, alarm }.encode_to_vec()
+    RaftRequest {
+        id,
+        alarm,
+        ..RaftRequest::default()
+    }
+    .encode_to_vec()
 }
 
 /// Whether the etcd that writes `database` has committed the whole staged WAL.

@@ -10,8 +10,7 @@ use base::error::ShownError;
 use base::plugin::Plugin;
 use base::shell::quote;
 use etcd_files::format::{
-    BranchElement, BucketHeader, KeyValue, LeafElement, PageHeader, PageKind, ReadAheadBuffer,
-    Revision, find_files, misplaced_element, read_metas,
+    KeyValue, ReadAheadBuffer, Revision, TreeWalker, damaged_page_error, find_files, read_metas,
 };
 use etcd_files::{FileSource, Source as _};
 
@@ -19,11 +18,6 @@ use crate::metadata::Metadata;
 use crate::report::{Cause, Conclusion, Report};
 use crate::revisions;
 use crate::tally::Tally;
-
-/// No real tree is this deep, but a damaged one can contain a cycle.
-const MAX_DEPTH: usize = 32;
-/// A node (a page with its overflow pages) that claims to be larger counts as damaged.
-const MAX_NODE_BYTES: u64 = 128 << 20;
 
 /// Analyses a database, a snapshot or the database of a data directory. It does not verify checksums.
 pub fn read_file(path: &Path, quota_bytes: Option<u64>) -> Result<Report, ShownError> {
@@ -107,7 +101,7 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     let (root, mut buckets) = (meta.root.root, Vec::new());
     walker.visit_page(root, /* depth */ 0, &mut |name, value, offset| {
         buckets.push((name.to_vec(), value.to_vec(), offset));
-        Some(())
+        Ok(())
     })?;
     if !buckets.iter().any(|(name, ..)| name == b"key") {
         return Err(io::Error::other("it has no bucket named key"));
@@ -117,12 +111,14 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     let keys = revisions::group_by_key(&mut |keys| {
         for (name, bucket, offset) in &buckets {
             walker.visit_bucket(bucket, *offset, &mut |key, value, offset| {
+                let damaged = || damaged_page_error(offset / page_bytes);
                 // In this bucket, the bbolt key is a revision, and the value holds etcd's key and value.
                 if name == b"key" {
                     // A revision that is out of order counts as damage.
-                    last_revision =
-                        Revision::parse(key).filter(|revision| *revision > last_revision)?;
-                    let pair = KeyValue::parse(value, value.len() as u64)?;
+                    last_revision = Revision::parse(key)
+                        .filter(|revision| *revision > last_revision)
+                        .ok_or_else(damaged)?;
+                    let pair = KeyValue::parse(value, value.len() as u64).ok_or_else(damaged)?;
                     // `etcdutl snapshot restore --bump-revision` writes a record without a key.
                     if !pair.key.is_empty() {
                         // Learn any custom `--etcd-prefix` now, while the value is in memory.
@@ -131,9 +127,9 @@ fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
                         keys.add(&pair, last_revision.is_tombstone, record);
                     }
                 } else if name == b"meta" && key == b"finishedCompactRev" {
-                    compacted = Revision::parse_main(value)?;
+                    compacted = Revision::parse_main(value).ok_or_else(damaged)?;
                 }
-                Some(())
+                Ok(())
             })?;
         }
         Ok(())
@@ -163,70 +159,4 @@ fn metadata_at(file: &FileSource, record: &Range<u64>) -> Option<Metadata> {
     file.read_exact_at(record.start, &mut bytes).ok()?;
     let pair = KeyValue::parse(&bytes, length)?;
     Some(Metadata::from_stored_value(pair.value))
-}
-
-/// Receives a key, its value and the value's offset in the file. Returns `None` if they are invalid.
-type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8], u64) -> Option<()>;
-
-struct TreeWalker<'a> {
-    reader: ReadAheadBuffer<'a>,
-    page_bytes: u64,
-    /// The bytes not yet visited. Reading more would mean a cycle, and what remains at the end is free space.
-    unread_bytes: u64,
-}
-
-impl TreeWalker<'_> {
-    fn visit_bucket(&mut self, bucket: &[u8], offset: u64, visit: Visit<'_>) -> io::Result<()> {
-        let page = offset / self.page_bytes;
-        let header = BucketHeader::parse(bucket).ok_or_else(|| damaged_page_error(page))?;
-        match header.root {
-            // An inline bucket has no root page. Its leaf follows the header.
-            0 => visit_leaf(
-                &bucket[BucketHeader::BYTES..],
-                offset + BucketHeader::BYTES as u64,
-                visit,
-            )
-            .ok_or_else(|| damaged_page_error(page)),
-            root => self.visit_page(root, /* depth */ 0, visit),
-        }
-    }
-
-    /// Visits the records below `page`, which lies `depth` levels under the bucket's root.
-    fn visit_page(&mut self, page: u64, depth: usize, visit: Visit<'_>) -> io::Result<()> {
-        let offset = page.saturating_mul(self.page_bytes);
-        let header = PageHeader::parse(self.reader.read(offset, self.page_bytes as usize)?);
-        let header = header
-            .filter(|it| it.id == page && depth < MAX_DEPTH)
-            .ok_or_else(|| damaged_page_error(page))?;
-        let bytes = (u64::from(header.overflow) + 1) * self.page_bytes;
-        if bytes > self.unread_bytes.min(MAX_NODE_BYTES) {
-            return Err(damaged_page_error(page));
-        }
-        self.unread_bytes -= bytes;
-        let node = self.reader.read(offset, bytes as usize)?;
-        if header.kind() != PageKind::Branch {
-            return visit_leaf(node, offset, visit).ok_or_else(|| damaged_page_error(page));
-        }
-        let children: Option<Vec<_>> = (0..header.count)
-            .map(|index| BranchElement::parse(node, index))
-            .collect();
-        for element in children.ok_or_else(|| damaged_page_error(page))? {
-            self.visit_page(element.child, depth + 1, visit)?;
-        }
-        Ok(())
-    }
-}
-
-fn visit_leaf(node: &[u8], offset: u64, visit: Visit<'_>) -> Option<()> {
-    let header = PageHeader::parse(node)
-        .filter(|it| it.kind() == PageKind::Leaf && misplaced_element(node, it.count).is_none())?;
-    (0..header.count).try_for_each(|index| {
-        let element = LeafElement::parse(node, index)?;
-        let (key, value) = element.record(node)?.split_at(element.key_bytes as usize);
-        visit(key, value, offset + element.value_offset())
-    })
-}
-
-fn damaged_page_error(page: u64) -> io::Error {
-    io::Error::other(format!("page {page} is damaged"))
 }

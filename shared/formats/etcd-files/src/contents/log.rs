@@ -10,9 +10,9 @@ use prost::Message as _;
 use super::facts::{Beginning, Condition, Facts};
 use super::objects::printable;
 use super::records::{DELETED, Record, digest};
-use crate::wal::messages::{ALARM_GET, ENTRY_NORMAL, Operation, Put, RaftRequest};
-use crate::wal::{FullEntry, Metadata, RecordKind, SnapshotRecord, State, visit_intact_records};
-use crate::{BOOTSTRAP_TERM, EntryKind, LogEntry, WalIdentity, WalScan};
+use crate::wal::messages::{ALARM_GET, Operation, Put, RaftRequest};
+use crate::wal::{Event, State, visit_events};
+use crate::{BOOTSTRAP_TERM, EntryKind, LogEntry, WalScan};
 
 #[derive(Debug, Default)]
 pub(super) struct Log {
@@ -80,10 +80,8 @@ impl Effect {
 impl Log {
     pub fn read(segments: &[PathBuf], facts: &mut Facts) -> io::Result<Self> {
         let (mut log, mut scan) = (Self::default(), WalScan::empty());
-        visit_intact_records(segments, |record| {
-            facts.has_unread_end = record
-                .and_then(|(kind, data)| log.add(kind, data, &mut scan, facts))
-                .is_none();
+        visit_events(segments, |event| {
+            facts.has_unread_end = log.add(event, &mut scan, facts).is_none();
             if facts.has_unread_end {
                 facts.log = Condition::Damaged;
             } else if facts.log == Condition::Absent {
@@ -122,28 +120,18 @@ impl Log {
             })
     }
 
-    fn add(
-        &mut self,
-        kind: RecordKind,
-        data: &[u8],
-        scan: &mut WalScan,
-        facts: &mut Facts,
-    ) -> Option<()> {
-        match kind {
-            RecordKind::Entry => {
-                let entry = FullEntry::decode(data).ok()?;
-                let index = entry.index;
-                scan.add_entry(&entry).ok()?;
-                self.discard_after(index.checked_sub(1)?, facts);
+    fn add(&mut self, event: Event, scan: &mut WalScan, facts: &mut Facts) -> Option<()> {
+        match event {
+            Event::DiscardAfter(index) => self.discard_after(index, facts),
+            Event::Append(entry, _) => {
+                let (index, request) = (entry.index, entry.request());
+                scan.add_entry(&entry, request.as_ref()).ok()?;
                 let change = scan.history.member_changes().last();
                 facts.member_changes.extend(
                     change
                         .filter(|change| change.position.index == index)
                         .cloned(),
                 );
-                let request = RaftRequest::decode(&entry.data[..])
-                    .ok()
-                    .filter(|_| entry.kind == ENTRY_NORMAL);
                 let effect = request.map_or(Effect::None, |request| self.effect_of(request, index));
                 self.entries.push(Entry {
                     index,
@@ -155,8 +143,7 @@ impl Log {
                     facts.beginning = Beginning::Empty;
                 }
             }
-            RecordKind::State => {
-                let State { term, vote, commit } = State::decode(data).ok()?;
+            Event::State(State { term, vote, commit }) => {
                 facts.commit_index = commit;
                 let is_follower =
                     vote != 0 && facts.log_identity.is_some_and(|own| own.member_id != vote);
@@ -164,30 +151,16 @@ impl Log {
                     facts.follower_terms.push(term);
                 }
             }
-            RecordKind::Snapshot => {
-                let SnapshotRecord { index, term } = SnapshotRecord::decode(data).ok()?;
-                if index > facts.commit_index
-                    && self.entry(index).is_none_or(|entry| entry.term != term)
-                {
-                    // A leader's snapshot replaces the entries that were not committed.
-                    self.discard_after(facts.commit_index, facts);
-                    (facts.last_index, facts.beginning) = (index, Beginning::Unknown);
+            Event::Snapshot { at, is_from_leader } => {
+                if is_from_leader {
+                    (facts.last_index, facts.beginning) = (at.index, Beginning::Unknown);
                 }
-                if term == BOOTSTRAP_TERM {
+                if at.term == BOOTSTRAP_TERM {
                     facts.beginning = Beginning::Restored;
                 }
             }
-            RecordKind::Metadata => {
-                let Metadata {
-                    node_id,
-                    cluster_id,
-                } = Metadata::decode(data).ok()?;
-                facts.log_identity = Some(WalIdentity {
-                    member_id: node_id,
-                    cluster_id,
-                });
-            }
-            RecordKind::Crc => {}
+            Event::Identity(identity) => facts.log_identity = Some(identity),
+            Event::Gap => return None,
         }
         Some(())
     }

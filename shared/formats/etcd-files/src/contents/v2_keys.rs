@@ -5,12 +5,11 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
 use crate::files::{raft_snapshot_position, sorted_file_names};
 use crate::v2::paths_in_snapshot;
-use crate::wal::{FullEntry, RecordKind, list_segments, visit_intact_records};
+use crate::wal::{Event, list_segments, visit_events};
 use crate::{Comparison, FileSource};
 
 /// Where the store has the keys, the users and the roles of clients. Everything else is etcd's own.
@@ -68,10 +67,9 @@ fn add_logged_paths(directory: &Path, index: u64, paths: &mut BTreeSet<String>) 
     let needed = segments.iter().skip(first.unwrap_or(0));
     let needed = Vec::from_iter(needed.map(|it| directory.join(&it.name)));
     let (mut last_index, mut has_gap, mut ends_in_damage) = (index, false, needed.is_empty());
-    let read = visit_intact_records(&needed, |record| {
-        ends_in_damage = record.is_none();
-        if let Some((RecordKind::Entry, data)) = record
-            && let Ok(entry) = FullEntry::decode(data)
+    let read = visit_events(&needed, |event| {
+        ends_in_damage = matches!(event, Event::Gap);
+        if let Event::Append(entry, _) = event
             && entry.index > index
         {
             has_gap |= entry.index - 1 > last_index;

@@ -4,16 +4,14 @@
 
 use std::collections::HashMap;
 
-use prost::Message as _;
-
 use super::database::{Pages, visit_pages};
 use super::log::visit_operations;
 use super::read::read_if_present;
 use super::records::digest;
 use super::{Contents, Location};
 use crate::DbError;
-use crate::wal::messages::{Operation, RaftRequest};
-use crate::wal::{FullEntry, RecordKind, visit_intact_records};
+use crate::wal::messages::Operation;
+use crate::wal::{Event, visit_events};
 
 impl Contents {
     /// The keys that exist.
@@ -57,10 +55,9 @@ impl Contents {
         }
         if !missing.is_empty() {
             read_if_present(segments.first().and_then(|it| it.parent()), |_| {
-                visit_intact_records(&segments, |record| {
-                    if let Some((RecordKind::Entry, data)) = record
-                        && let Ok(entry) = FullEntry::decode(data)
-                        && let Ok(request) = RaftRequest::decode(&entry.data[..])
+                visit_events(&segments, |event| {
+                    if let Event::Append(entry, _) = event
+                        && let Some(request) = entry.request()
                     {
                         let mut operation = Operation {
                             put: request.put,

@@ -8,14 +8,10 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::task::{Context, Poll, Waker};
 
-use prost::Message as _;
-
 use super::lives::{Action, Event, Horizon, Life, WriteId, lives};
 use crate::format::value_digest;
-use crate::wal::messages::{ALARM_ACTIVATE, ENTRY_NORMAL, RaftRequest};
-use crate::wal::{
-    FullEntry, RecordKind, Request, SnapshotRecord, State, Write, visit_intact_records,
-};
+use crate::wal::messages::ALARM_ACTIVATE;
+use crate::wal::{self, FullEntry, Request, Write, visit_events};
 use crate::{DatabaseState, FileSource, Source as _, read_database_state};
 
 /// Requests that were on their way when the log began can name older revisions, but not this many for one key.
@@ -62,32 +58,20 @@ impl DeletionLog {
                 log.add(&entry, &is_tracked, &mut see_put);
             }
         };
-        visit_intact_records(segments, |record| match record {
-            Some((RecordKind::Entry, data)) => {
-                if let Ok(entry) = FullEntry::decode(data) {
-                    pending.truncate(pending.partition_point(|it| it.index < entry.index));
-                    if pending.back().is_some_and(|it| it.index + 1 != entry.index) {
-                        pending.clear();
-                    }
-                    pending.push_back(entry);
-                }
+        visit_events(segments, |event| match event {
+            wal::Event::DiscardAfter(index) => {
+                pending.truncate(pending.partition_point(|it| it.index <= index))
             }
-            Some((RecordKind::State, data)) => {
-                commit(&mut pending, State::decode(data).map_or(0, |it| it.commit))
-            }
-            Some((RecordKind::Snapshot, data)) => {
-                let SnapshotRecord { index, term } =
-                    SnapshotRecord::decode(data).unwrap_or_default();
-                let is_own = pending
-                    .iter()
-                    .any(|it| (it.index, it.term) == (index, term));
-                if !is_own && pending.front().is_some_and(|it| it.index <= index) {
+            wal::Event::Append(entry, _) => {
+                if pending.back().is_some_and(|it| it.index + 1 != entry.index) {
                     pending.clear();
                 }
+                pending.push_back(entry);
             }
+            wal::Event::State(state) => commit(&mut pending, state.commit),
             // The lost records may have replaced these entries.
-            None => pending.clear(),
-            Some(_) => {}
+            wal::Event::Gap => pending.clear(),
+            wal::Event::Identity(_) | wal::Event::Snapshot { .. } => {}
         })?;
         commit(&mut pending, applied);
         log.restricted
@@ -116,8 +100,7 @@ impl DeletionLog {
             }
         };
         self.entries = Some(first..=index);
-        let (ENTRY_NORMAL, Ok(request)) = (entry.kind, RaftRequest::decode(entry.data.as_slice()))
-        else {
+        let Some(request) = entry.request() else {
             return;
         };
         if request
@@ -243,11 +226,10 @@ impl DeletionLog {
         if indexes.is_empty() {
             return Ok(());
         }
-        visit_intact_records(segments, |record| {
-            if let Some((RecordKind::Entry, data)) = record
-                && let Ok(entry) = FullEntry::decode(data)
+        visit_events(segments, |event| {
+            if let wal::Event::Append(entry, _) = event
                 && indexes.contains(&entry.index)
-                && let Ok(request) = RaftRequest::decode(entry.data.as_slice())
+                && let Some(request) = entry.request()
                 && let Some(Write::Put {
                     value: Some(value), ..
                 }) = Request::from(request).writes.pop()

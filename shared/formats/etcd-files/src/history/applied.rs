@@ -18,7 +18,7 @@ use crate::meta_pages::read_metas;
 use crate::mvcc::KeyContent;
 use crate::report::{DbReport, DbState};
 use crate::source::Source;
-use crate::wal::{WalReport, Write, parse_segment_name, read_requests};
+use crate::wal::{Event, EventReader, Request, WalReport, Write, parse_segment_name};
 
 /// How many entries up to the consistent index are compared. This check looks for a loss of the newest
 /// writes, which shows in the last applied entries.
@@ -120,9 +120,18 @@ fn read_tail<S: Source>(
     let mut tail = AppliedLogTail::new(last_write, consistent_index);
     for segment in wal.segments.iter().skip(first_segment.unwrap_or(0)) {
         let source = open(&segment.name).ok()?;
-        read_requests(&source, segment.used_bytes, after, |index, request| {
-            tail.add(index, request);
-        })?;
+        let read = EventReader::default().read_checked(&source, segment.used_bytes, |event| {
+            if let Event::Append(entry, _) = event
+                && entry.index > after
+            {
+                tail.add(
+                    entry.index,
+                    entry.request().map(Request::from).unwrap_or_default(),
+                );
+            }
+            Ok(())
+        });
+        read.ok()?;
     }
     Some(tail)
 }

@@ -4,7 +4,7 @@
 
 use super::{Alarm, AlarmKind};
 use super::{Member, SmallBucket};
-use crate::layout::{BranchElement, BucketHeader, LeafElement, PageHeader, PageKind};
+use crate::layout::{BranchElement, BucketHeader, PageHeader, PageKind, leaf_page};
 use crate::meta_pages::read_metas;
 
 /// The size of the first read, which covers both meta pages even at the largest page size.
@@ -89,7 +89,11 @@ impl<R: Fn(u64, u64) -> F, F: Future<Output = Option<Vec<u8>>>> Pages<R> {
     async fn bucket(&self, buckets: &SmallBucket, name: &str) -> Option<SmallBucket> {
         let value = buckets.get(name.as_bytes())?;
         match BucketHeader::parse(value)?.root {
-            0 => leaf_records(value.get(BucketHeader::BYTES..)?),
+            0 => Some(
+                leaf_page(value.get(BucketHeader::BYTES..)?)?
+                    .map(owned)
+                    .collect(),
+            ),
             root => self.tree(root).await,
         }
     }
@@ -111,24 +115,15 @@ impl<R: Fn(u64, u64) -> F, F: Future<Output = Option<Vec<u8>>>> Pages<R> {
                     pending.push(BranchElement::parse(&page, index)?.child);
                 }
             } else {
-                records.extend(leaf_records(&page)?);
+                records.extend(leaf_page(&page)?.map(owned));
             }
         }
         Some(records)
     }
 }
 
-fn leaf_records(page: &[u8]) -> Option<SmallBucket> {
-    let header = PageHeader::parse(page).filter(|header| header.kind() == PageKind::Leaf)?;
-    let mut bytes_left = page.len();
-    let record = |index| {
-        let element = LeafElement::parse(page, index)?;
-        let (key, record) = (element.key(page)?, element.record(page)?);
-        // Overlapping records would let a small page use a lot of memory.
-        bytes_left = bytes_left.checked_sub(record.len())?;
-        Some((key.to_vec(), record.get(key.len()..)?.to_vec()))
-    };
-    (0..header.count).map(record).collect()
+fn owned((key, value, _): (&[u8], &[u8], u64)) -> (Vec<u8>, Vec<u8>) {
+    (key.to_vec(), value.to_vec())
 }
 
 /// Whether the list of buckets can be read, and shows that the file holds none of etcd's keys.

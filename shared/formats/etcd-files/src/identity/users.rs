@@ -8,6 +8,7 @@ use prost::Message;
 use serde::{Deserialize, Serialize};
 
 use super::SmallBucket;
+use crate::wal::messages::{AuthChange, UserAndRole};
 
 /// The name of both the user and the role that have every permission.
 pub const ROOT: &str = "root";
@@ -41,42 +42,20 @@ pub enum AccessChange {
     RevokeRoot(String),
 }
 
-/// The fields of `etcdserverpb.InternalRaftRequest` that make an [`AccessChange`].
-#[derive(Message)]
-struct Request {
-    #[prost(message, optional, tag = "1000")]
-    enable: Option<()>,
-    #[prost(message, optional, tag = "1011")]
-    disable: Option<()>,
-    #[prost(message, optional, tag = "1101")]
-    delete_user: Option<UserAndRole>,
-    #[prost(message, optional, tag = "1104")]
-    grant_role: Option<UserAndRole>,
-    #[prost(message, optional, tag = "1105")]
-    revoke_role: Option<UserAndRole>,
-}
-
-#[derive(PartialEq, Message)]
-struct UserAndRole {
-    #[prost(string, tag = "1")]
-    user: String,
-    #[prost(string, tag = "2")]
-    role: String,
-}
-
 impl AccessChange {
-    /// Decodes the data of a normal log entry.
-    pub(crate) fn parse(data: &[u8]) -> Option<Self> {
-        let request = Request::decode(data).ok()?;
-        let is_root = |change: &UserAndRole| change.role == ROOT;
-        if let Some(grant) = request.grant_role.filter(is_root) {
-            Some(Self::GrantRoot(grant.user))
-        } else if let Some(loss) = request.revoke_role.filter(is_root).or(request.delete_user) {
-            Some(Self::RevokeRoot(loss.user))
-        } else if request.enable.is_some() {
-            Some(Self::Enable)
-        } else {
-            request.disable.map(|()| Self::Disable)
+    pub(crate) fn of(change: &AuthChange) -> Option<Self> {
+        let user = |it: &UserAndRole| String::from_utf8_lossy(&it.user).into_owned();
+        match change {
+            AuthChange::Enable(()) => Some(Self::Enable),
+            AuthChange::Disable(()) => Some(Self::Disable),
+            AuthChange::GrantRole(it) if it.role == ROOT.as_bytes() => {
+                Some(Self::GrantRoot(user(it)))
+            }
+            AuthChange::RevokeRole(it) if it.role == ROOT.as_bytes() => {
+                Some(Self::RevokeRoot(user(it)))
+            }
+            AuthChange::DeleteUser(it) => Some(Self::RevokeRoot(user(it))),
+            _ => None,
         }
     }
 }

@@ -3,6 +3,7 @@
 //! Parses the elements of bbolt's branch and leaf pages, and the header of a bucket. An element's `pos` field
 //! is the distance from the element to its key.
 
+use super::{PageHeader, PageKind, misplaced_element};
 use serde::Serialize;
 
 use super::bytes::{u32_at, u64_at};
@@ -94,6 +95,23 @@ impl LeafElement {
         let to = usize::try_from(self.end_offset()).ok()?;
         page.get(from..to)
     }
+}
+
+/// The records of an undamaged leaf page, each with its key, its value and the value's offset in the page.
+pub fn leaf_page(page: &[u8]) -> Option<impl Iterator<Item = (&[u8], &[u8], u64)>> {
+    let header = PageHeader::parse(page).filter(|it| it.kind() == PageKind::Leaf)?;
+    let record = |index| {
+        let element = LeafElement::parse(page, index)?;
+        let (key, value) = element.record(page)?.split_at(element.key_bytes as usize);
+        Some((key, value, element.value_offset()))
+    };
+    // Records that are packed cannot overlap, and all are within the page if the last one is.
+    let is_whole = misplaced_element(page, header.count).is_none()
+        && header
+            .count
+            .checked_sub(1)
+            .is_none_or(|last| record(last).is_some());
+    is_whole.then(|| (0..header.count).map_while(record))
 }
 
 impl BucketHeader {

@@ -11,7 +11,7 @@ mod page;
 mod revision;
 
 pub(crate) use bytes::u64_at;
-pub use element::{BranchElement, BucketHeader, LeafElement};
+pub use element::{BranchElement, BucketHeader, LeafElement, leaf_page};
 pub use key_value::KeyValue;
 pub use meta::{Meta, MetaFault, NO_FREELIST, detect_page_size};
 pub use packing::{is_all_zeros, misplaced_element, packed_end};

@@ -14,6 +14,8 @@ pub const ALARM_DEACTIVATE: i32 = 2;
 /// `etcdserverpb.InternalRaftRequest`.
 #[derive(Message)]
 pub struct RaftRequest {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
     #[prost(message, optional, boxed, tag = "4")]
     pub put: Option<Box<Put>>,
     #[prost(message, optional, boxed, tag = "5")]
@@ -33,6 +35,39 @@ pub struct RaftRequest {
         tags = "1000, 1011, 1100, 1101, 1103, 1104, 1105, 1200, 1201, 1203, 1204"
     )]
     pub auth: Option<AuthChange>,
+    #[prost(message, optional, tag = "100")]
+    pub header: Option<Header>,
+    #[prost(message, optional, tag = "1012")]
+    pub login: Option<()>,
+    /// `membershippb.ClusterVersionSetRequest`, which has the encoding of wrapped bytes.
+    #[prost(message, optional, tag = "1300")]
+    pub cluster_version: Option<Vec<u8>>,
+    #[prost(message, optional, tag = "1301")]
+    pub member_attributes: Option<MemberAttributes>,
+}
+
+/// `etcdserverpb.RequestHeader`. Names are bytes, because etcd accepts any.
+#[derive(Message)]
+pub struct Header {
+    #[prost(bytes = "vec", tag = "2")]
+    pub user: Vec<u8>,
+    #[prost(uint64, tag = "3")]
+    pub auth_revision: u64,
+}
+
+/// `membershippb.ClusterMemberAttrSetRequest`.
+#[derive(Message)]
+pub struct MemberAttributes {
+    #[prost(uint64, tag = "1")]
+    pub member_id: u64,
+}
+
+#[derive(PartialEq, Message)]
+pub struct UserAndRole {
+    #[prost(bytes = "vec", tag = "1")]
+    pub user: Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub role: Vec<u8>,
 }
 
 /// The requests that change users, roles or whether authentication is enabled.
@@ -45,13 +80,13 @@ pub enum AuthChange {
     #[prost(message, tag = "1100")]
     AddUser(NewUser),
     #[prost(message, tag = "1101")]
-    DeleteUser(()),
+    DeleteUser(UserAndRole),
     #[prost(message, tag = "1103")]
     ChangePassword(NewPassword),
     #[prost(message, tag = "1104")]
-    GrantRole(()),
+    GrantRole(UserAndRole),
     #[prost(message, tag = "1105")]
-    RevokeRole(()),
+    RevokeRole(UserAndRole),
     #[prost(message, tag = "1200")]
     AddRole(()),
     #[prost(message, tag = "1201")]
@@ -132,6 +167,8 @@ pub struct Put {
     pub value: Vec<u8>,
     #[prost(int64, tag = "3")]
     pub lease: i64,
+    #[prost(bool, tag = "4")]
+    pub returns_previous: bool,
     #[prost(bool, tag = "5")]
     pub keeps_value: bool,
     #[prost(bool, tag = "6")]

@@ -4,6 +4,8 @@
 
 use prost::Message;
 
+use super::messages::{ENTRY_NORMAL, RaftRequest};
+
 /// `walpb.Record`.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Record {
@@ -53,6 +55,16 @@ pub struct FullEntry {
     pub index: u64,
     #[prost(bytes = "vec", tag = "4")]
     pub data: Vec<u8>,
+}
+
+impl FullEntry {
+    /// `None` for a member change, and for a request of the v2 API, whose field 10 has another type.
+    pub fn request(&self) -> Option<RaftRequest> {
+        if self.kind != ENTRY_NORMAL {
+            return None;
+        }
+        RaftRequest::decode(self.data.as_slice()).ok()
+    }
 }
 
 /// `raftpb.HardState`.

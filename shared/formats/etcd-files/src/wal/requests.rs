@@ -2,16 +2,9 @@
 
 //! Decodes the requests in a write-ahead log, which does not record whether they took effect.
 
-use prost::Message;
-
-use super::frame::{Frame, frame_at};
 use super::messages::{
-    ALARM_DEACTIVATE, AuthChange, COMPARE_EQUAL, COMPARE_MOD_REVISION, ENTRY_NORMAL, Operation,
-    RaftRequest,
+    ALARM_DEACTIVATE, AuthChange, COMPARE_EQUAL, COMPARE_MOD_REVISION, Operation, RaftRequest,
 };
-use super::record::{FullEntry, RecordKind};
-use crate::read_ahead::ReadAheadBuffer;
-use crate::source::Source;
 
 #[derive(Default)]
 pub(crate) struct Request {
@@ -60,35 +53,6 @@ impl Write {
             end => key >= start.as_slice() && key < end,
         }
     }
-}
-
-/// Visits the entries after raft index `after` in the first `used_bytes` of `segment`, which is one
-/// WAL file. Returns `None` if they cannot be read.
-pub(crate) fn read_requests(
-    segment: &dyn Source,
-    used_bytes: u64,
-    after: u64,
-    mut visit: impl FnMut(u64, Request),
-) -> Option<()> {
-    let mut reader = ReadAheadBuffer::new(segment);
-    let mut offset = 0;
-    while offset < used_bytes {
-        let Frame::Record(record, next) = frame_at(&mut reader, offset) else {
-            return None;
-        };
-        offset = next;
-        if record.known_kind() != Some(RecordKind::Entry) {
-            continue;
-        }
-        let entry = FullEntry::decode(record.data()).ok()?;
-        if entry.index > after {
-            // A request of the v2 API has another format and does not change the database.
-            let request = RaftRequest::decode(entry.data.as_slice()).ok();
-            let request = request.filter(|_| entry.kind == ENTRY_NORMAL);
-            visit(entry.index, request.map(Request::from).unwrap_or_default());
-        }
-    }
-    Some(())
 }
 
 impl From<RaftRequest> for Request {

@@ -7,14 +7,13 @@ use std::path::Path;
 
 use prost::Message;
 
-use super::frame::{Frame, frame_at};
+use super::events::{Event, EventReader};
 use super::history::{BOOTSTRAP_TERM, ChangeKind, EntryKind, LogEntry, MemberChange, WalHistory};
-use super::messages::AuthChange;
-use super::record::{FullEntry, RecordKind, SnapshotRecord, State};
+use super::messages::RaftRequest;
+use super::record::{FullEntry, State};
 use super::report::{EntryPosition, WalReport};
 use super::segment::parse_segment_name;
 use crate::AccessChange;
-use crate::read_ahead::ReadAheadBuffer;
 use crate::source::FileSource;
 
 pub const ENTRY_CONF_CHANGE: i32 = 1;
@@ -56,37 +55,27 @@ impl WalScan {
             ..Self::empty()
         };
         let own_member_id = report.identity.map_or(0, |identity| identity.member_id);
+        let mut reader = EventReader::default();
         for segment in report.segments.iter().skip(first_segment) {
-            let path = directory.join(&segment.name);
-            scan.read_segment(&path, segment.used_bytes, own_member_id)?;
+            let file = FileSource::open(&directory.join(&segment.name))?;
+            reader.read_checked(&file, segment.used_bytes, |event| {
+                match event {
+                    Event::Append(entry, _) => scan.add_entry(&entry, entry.request().as_ref())?,
+                    Event::State(State { term, vote, commit }) => {
+                        let voted_for_another = vote != 0 && vote != own_member_id;
+                        scan.history.add_state(term, voted_for_another, commit);
+                    }
+                    Event::Snapshot { at, .. } => scan.history.add_snapshot(at),
+                    Event::DiscardAfter(index) => {
+                        while scan.access_changes.pop_if(|(at, _)| *at > index).is_some() {}
+                    }
+                    Event::Identity(_) | Event::Gap => {}
+                }
+                Ok(())
+            })?;
         }
+        scan.crc = reader.crc;
         Ok(scan)
-    }
-
-    fn read_segment(&mut self, path: &Path, used_bytes: u64, own_member_id: u64) -> io::Result<()> {
-        let file = FileSource::open(path)?;
-        let mut reader = ReadAheadBuffer::new(&file);
-        let mut offset = 0;
-        while offset < used_bytes {
-            let Frame::Record(record, next) = frame_at(&mut reader, offset) else {
-                return Err(io::Error::other("the log has changed since it was checked"));
-            };
-            (offset, self.crc) = (next, record.crc);
-            match record.known_kind() {
-                Some(RecordKind::Entry) => self.add_entry(&FullEntry::decode(record.data())?)?,
-                Some(RecordKind::State) => {
-                    let State { term, vote, commit } = State::decode(record.data())?;
-                    let voted_for_another = vote != 0 && vote != own_member_id;
-                    self.history.add_state(term, voted_for_another, commit);
-                }
-                Some(RecordKind::Snapshot) => {
-                    let SnapshotRecord { index, term } = SnapshotRecord::decode(record.data())?;
-                    self.history.add_snapshot(EntryPosition { index, term });
-                }
-                _ => {}
-            }
-        }
-        Ok(())
     }
 
     pub(crate) fn empty() -> Self {
@@ -99,16 +88,17 @@ impl WalScan {
         }
     }
 
-    pub(crate) fn add_entry(&mut self, entry: &FullEntry) -> io::Result<()> {
+    pub(crate) fn add_entry(
+        &mut self,
+        entry: &FullEntry,
+        request: Option<&RaftRequest>,
+    ) -> io::Result<()> {
         let (index, term, data) = (entry.index, entry.term, entry.data.as_slice());
         let is_member_change = entry.kind == ENTRY_CONF_CHANGE;
-        // A new leader's entry replaces the one at its index, and all later ones.
-        let kept = self.access_changes.partition_point(|(at, _)| *at < index);
-        self.access_changes.truncate(kept);
-        if !is_member_change && let Some(change) = AccessChange::parse(data) {
+        if let Some(change) = request.and_then(|it| AccessChange::of(it.auth.as_ref()?)) {
             self.access_changes.push((index, change));
         }
-        let is_internal = is_member_change || self.note_request(entry);
+        let is_internal = is_member_change || self.note_request(entry, request);
         // `Generic` entries identify no cluster, because unrelated clusters can write identical ones.
         let kind = if data.is_empty() || term == BOOTSTRAP_TERM {
             EntryKind::Generic
@@ -133,16 +123,20 @@ impl WalScan {
 
     /// Returns whether etcd itself made the entry's request. An unrecognised request counts as a client's. If
     /// the request announces a member's start or holds a hashed password, this also records that fact.
-    fn note_request(&mut self, entry: &FullEntry) -> bool {
-        // A v2 request always has field 10, with another type than in v3, so it never decodes as a v3 one.
-        if let Ok(request) = Request::decode(entry.data.as_slice()) {
-            if request.auth.is_some_and(|auth| auth.has_hashed_password()) {
+    fn note_request(&mut self, entry: &FullEntry, request: Option<&RaftRequest>) -> bool {
+        if let Some(request) = request {
+            if request
+                .auth
+                .as_ref()
+                .is_some_and(|auth| auth.has_hashed_password())
+            {
                 self.last_hashed_password = Some(entry.index);
             }
-            if let Some(member) = request.member_attributes {
+            if let Some(member) = &request.member_attributes {
                 self.history.add_member_start(member.member_id, entry.term);
                 return true;
             }
+            // Each health check writes an entry to list the alarms.
             request.alarm.is_some() || request.cluster_version.is_some()
         } else if let Ok(request) = V2Request::decode(entry.data.as_slice()) {
             if let Some(member) = request.path.strip_prefix("/0/members/")
@@ -199,27 +193,6 @@ impl ConfChange {
                 .collect(),
         }
     }
-}
-
-/// The fields of `etcdserverpb.InternalRaftRequest` that identify etcd's own requests, or set a password.
-#[derive(Message)]
-struct Request {
-    /// Counts as etcd's own request, because each health check writes such an entry to list the alarms.
-    #[prost(message, optional, tag = "10")]
-    alarm: Option<()>,
-    #[prost(message, optional, tag = "1300")]
-    cluster_version: Option<()>,
-    #[prost(message, optional, tag = "1301")]
-    member_attributes: Option<MemberAttributes>,
-    #[prost(oneof = "AuthChange", tags = "1100, 1103")]
-    auth: Option<AuthChange>,
-}
-
-/// `membershippb.ClusterMemberAttrSetRequest`.
-#[derive(PartialEq, Message)]
-struct MemberAttributes {
-    #[prost(uint64, tag = "1")]
-    member_id: u64,
 }
 
 /// A v2 request (`etcdserverpb.Request`). Before 3.6, etcd keeps its member list under the v2 path `/0/`.

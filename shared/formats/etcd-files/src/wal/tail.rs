@@ -4,8 +4,7 @@
 
 use prost::Message as _;
 
-use super::frame::{Frame, frame_at};
-use super::record::{FullEntry, Record, RecordKind, SnapshotRecord, State};
+use super::events::{Event, EventReader};
 use super::record_search::find_record;
 use super::scan::{ConfChange, ENTRY_CONF_CHANGE};
 use crate::layout::is_all_zeros;
@@ -164,11 +163,6 @@ impl WalTail {
         }
     }
 
-    fn discard_entries_after(&mut self, index: u64) {
-        let kept = self.entries.partition_point(|it| it.index <= index);
-        self.entries.truncate(kept);
-    }
-
     /// Decodes any part of a segment, starting at the first whole record in `bytes`.
     fn parse(bytes: &[u8]) -> Self {
         let mut tail = Self::default();
@@ -176,46 +170,42 @@ impl WalTail {
         let Some(first_offset) = find_record(&mut reader, 0, u64::MAX) else {
             return tail;
         };
-        let mut offset = first_offset;
-        while let Frame::Record(record, next) = frame_at(&mut reader, offset) {
-            tail.add(&record);
-            offset = next;
-        }
+        let Ok(offset) =
+            EventReader::default().read_range(&bytes, first_offset..u64::MAX, &mut |event| {
+                tail.add(event);
+                Ok::<_, std::convert::Infallible>(())
+            });
         let rest = bytes.get(offset as usize..).unwrap_or_default();
         tail.is_whole_segment = first_offset == 0 && is_all_zeros(rest);
         tail.reaches_end = !rest.is_empty() && is_all_zeros(rest);
         tail
     }
 
-    fn add(&mut self, record: &Record) -> Option<()> {
-        match record.known_kind()? {
-            RecordKind::State => self.commit_index = State::decode(record.data()).ok()?.commit,
-            RecordKind::Snapshot => {
-                let snapshot = SnapshotRecord::decode(record.data()).ok()?;
-                self.entry_term = self.entry_term.max(snapshot.term);
-                // A snapshot from a leader replaces the entries that were not committed.
-                self.discard_entries_after(self.commit_index);
+    fn add(&mut self, event: Event) {
+        match event {
+            Event::State(state) => self.commit_index = state.commit,
+            Event::Snapshot { at, .. } => self.entry_term = self.entry_term.max(at.term),
+            Event::DiscardAfter(index) => {
+                let kept = self.entries.partition_point(|it| it.index <= index);
+                self.entries.truncate(kept);
             }
-            RecordKind::Entry => {
-                let entry = FullEntry::decode(record.data()).ok()?;
+            Event::Append(entry, _) => {
                 self.entry_term = self.entry_term.max(entry.term);
                 self.last_entry_index = Some(entry.index);
-                self.discard_entries_after(entry.index.checked_sub(1)?);
                 self.entries.push(EntryId {
                     index: entry.index,
                     term: entry.term,
                     checksum: crc32c::crc32c(&entry.data),
                 });
-                if entry.kind == ENTRY_CONF_CHANGE {
-                    let change = ConfChange::decode(entry.data.as_slice()).ok()?;
-                    if change.kind == ConfChange::REMOVE {
-                        self.removed_members.push(change.member_id);
-                    }
+                if entry.kind == ENTRY_CONF_CHANGE
+                    && let Ok(change) = ConfChange::decode(entry.data.as_slice())
+                    && change.kind == ConfChange::REMOVE
+                {
+                    self.removed_members.push(change.member_id);
                 }
             }
-            RecordKind::Metadata | RecordKind::Crc => {}
+            Event::Identity(_) | Event::Gap => {}
         }
-        Some(())
     }
 }
 
@@ -226,7 +216,7 @@ mod tests {
     use std::task::{Context, Poll, Waker};
 
     use super::*;
-    use crate::wal::encode_frame;
+    use crate::wal::{FullEntry, RecordKind, SnapshotRecord, State, encode_frame};
 
     const FILE_BYTES: u64 = 8 << 20;
 
@@ -346,6 +336,25 @@ mod tests {
             let leader = parts.concat();
             let found = last.is_in_segment(FILE_BYTES, |at, bytes| read(&leader, at, bytes));
             assert_eq!(finish(found), expected);
+        }
+    }
+
+    #[test]
+    fn only_a_leaders_snapshot_replaces_entries() {
+        for (index, last_committed) in [(3, 4), (9, 3)] {
+            let snapshot = SnapshotRecord { index, term: 4 }.encode_to_vec();
+            let state = State {
+                commit: index.max(4),
+                ..State::default()
+            };
+            let records = [
+                writes(1..=3, &[7]),
+                entry(0, 4, vec![7]),
+                encode_frame(RecordKind::Snapshot, snapshot, 1).0,
+                encode_frame(RecordKind::State, state.encode_to_vec(), 1).0,
+            ];
+            let last = WalTail::parse(&records.concat()).last_committed().unwrap();
+            assert_eq!(last.index, last_committed);
         }
     }
 

@@ -7,8 +7,8 @@ use std::io;
 use std::path::Path;
 
 use etcd_files::format::{
-    BranchElement, BucketHeader, DEFAULT_PAGE_BYTES, LeafElement, PAGE_HEADER_BYTES, PageHeader,
-    PageKind, ReadAheadBuffer, misplaced_element, read_metas,
+    DEFAULT_PAGE_BYTES, PAGE_HEADER_BYTES, ReadAheadBuffer, TreeWalker, damaged_page_error,
+    read_metas,
 };
 use etcd_files::{FileSource, Meta, Source as _};
 
@@ -16,10 +16,6 @@ use crate::overflow::matching_header;
 
 /// About this many pages are sampled for each size when the page size must be guessed.
 const SAMPLED_PAGES: u64 = 2048;
-/// No real tree is this deep, but a damaged one can contain a cycle.
-const MAX_DEPTH: usize = 32;
-/// Limits the size of a page with its overflow pages, because a damaged header can claim any size.
-const MAX_NODE_BYTES: u64 = 256 << 20;
 
 /// The keys and values of a small bucket.
 pub type BucketRecords = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -71,22 +67,19 @@ impl BoltFile {
 
     /// Visits the keys and values of a bucket in order, and fails at any damage.
     pub fn visit_bucket(&self, bucket: &[u8], visit: Visit<'_>) -> io::Result<()> {
-        let mut walk = Walk {
+        let mut walker = TreeWalker {
             reader: ReadAheadBuffer::new(&self.source),
             page_bytes: self.page_bytes,
-            bytes_left: self.source.len(),
-            last_key: Vec::new(),
-            visit,
+            unread_bytes: self.source.len(),
         };
-        let header = BucketHeader::parse(bucket).ok_or_else(|| damaged_page_error(0))?;
-        match header.root {
-            // An inline bucket has no root page. Its leaf follows the header.
-            0 => {
-                let inline = bucket.get(BucketHeader::BYTES..).unwrap_or_default();
-                visit_leaf(/* page */ 0, inline, &mut walk.last_key, walk.visit)
+        let mut last_key = Vec::new();
+        walker.visit_bucket(bucket, /* offset */ 0, &mut |key, value, offset| {
+            if key <= last_key.as_slice() {
+                return Err(damaged_page_error(offset / self.page_bytes));
             }
-            root => walk.visit_page(root, /* depth */ 0),
-        }
+            key.clone_into(&mut last_key);
+            visit(key, value)
+        })
     }
 }
 
@@ -110,65 +103,4 @@ fn likely_page_bytes(source: &FileSource) -> u64 {
         .map(|shift| usual << shift)
         .max_by_key(count_headers)
         .unwrap_or(usual)
-}
-
-struct Walk<'a> {
-    reader: ReadAheadBuffer<'a>,
-    page_bytes: u64,
-    /// The pages of a tree do not overlap, so a walk that reads more than the file has gone wrong.
-    bytes_left: u64,
-    last_key: Vec<u8>,
-    visit: Visit<'a>,
-}
-
-impl Walk<'_> {
-    /// Visits the records below `page`, which lies `depth` levels under the bucket's root.
-    fn visit_page(&mut self, page: u64, depth: usize) -> io::Result<()> {
-        let offset = page.saturating_mul(self.page_bytes);
-        let header = PageHeader::parse(self.reader.read(offset, self.page_bytes as usize)?);
-        let header = header.filter(|header| header.id == page && depth < MAX_DEPTH);
-        let header = header.ok_or_else(|| damaged_page_error(page))?;
-        let bytes = (u64::from(header.overflow) + 1) * self.page_bytes;
-        if bytes > self.bytes_left.min(MAX_NODE_BYTES) {
-            return Err(damaged_page_error(page));
-        }
-        self.bytes_left -= bytes;
-        let node = self.reader.read(offset, bytes as usize)?;
-        if header.kind() != PageKind::Branch {
-            return visit_leaf(page, node, &mut self.last_key, self.visit);
-        }
-        if misplaced_element(node, header.count).is_some() {
-            return Err(damaged_page_error(page));
-        }
-        let children = (0..header.count).map(|index| BranchElement::parse(node, index));
-        let children: Option<Vec<_>> = children.collect();
-        for element in children.ok_or_else(|| damaged_page_error(page))? {
-            self.visit_page(element.child, depth + 1)?;
-        }
-        Ok(())
-    }
-}
-
-/// Visits a leaf's records. Each key must sort after `last_key`, the key visited before it.
-fn visit_leaf(page: u64, node: &[u8], last_key: &mut Vec<u8>, visit: Visit<'_>) -> io::Result<()> {
-    let damaged = || damaged_page_error(page);
-    let header = PageHeader::parse(node).filter(|header| {
-        header.kind() == PageKind::Leaf && misplaced_element(node, header.count).is_none()
-    });
-    for index in 0..header.ok_or_else(damaged)?.count {
-        let element = LeafElement::parse(node, index).ok_or_else(damaged)?;
-        let record = element.record(node).ok_or_else(damaged)?;
-        let (key, value) = record.split_at(element.key_bytes as usize);
-        if key <= last_key.as_slice() {
-            return Err(damaged());
-        }
-        key.clone_into(last_key);
-        visit(key, value)?;
-    }
-    Ok(())
-}
-
-fn damaged_page_error(page: u64) -> io::Error {
-    let message = format!("page {page} is damaged");
-    io::Error::new(io::ErrorKind::InvalidData, message)
 }

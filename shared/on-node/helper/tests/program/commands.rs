@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
-use node_helper::{Kind, Outcome, encode_arguments, frames, parse, Reply as _};
+use node_helper::{Kind, Outcome, Reply as _, encode_arguments, frames, parse};
 
 struct Fixture {
     folder: tempfile::TempDir,
