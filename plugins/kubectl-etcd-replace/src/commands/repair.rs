@@ -3,12 +3,12 @@
 use base::error::ShownError;
 use clap::Args;
 use cli::output::Printer;
-use engine::RepairProgress;
+use planner::repair::{OVERRIDES, RepairProgress};
 
 use crate::args::{ModeArgs, RunArgs};
 use crate::overrides;
 use crate::repair::Repair;
-use crate::repair::answers::{Answers, OVERRIDES};
+use crate::repair::answers::AnswerArgs;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -30,7 +30,7 @@ pub struct RepairArgs {
     #[command(flatten)]
     pub mode: ModeArgs,
     #[command(flatten)]
-    pub answers: Answers,
+    pub answers: AnswerArgs,
     #[command(flatten)]
     pub run: RunArgs,
 }
@@ -40,10 +40,10 @@ pub async fn run(args: &RepairArgs, printer: Printer) -> Result<u8, ShownError> 
         yes: args.mode.yes,
         ..RepairProgress::default()
     };
-    let answers = Answers {
-        overridden: args.run.overrides.given.clone(),
-        ..args.answers.clone()
-    };
+    let answers = args
+        .answers
+        .clone()
+        .with_overrides(args.run.overrides.given.clone());
     let mut repair = Repair::new(
         args.run.options()?,
         &args.run.access,

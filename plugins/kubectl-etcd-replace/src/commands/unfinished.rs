@@ -11,10 +11,10 @@ use engine::journal::{Run, is_in_use, load_runs};
 use engine::output::Format;
 use operations::{Continuation, Decisions, Unfinished};
 
-use crate::args::{ProgramArgs, environment, parse_access_flags};
+use crate::args::{environment, parse_access_flags};
 use crate::exit;
 use crate::repair::Repair;
-use crate::repair::answers::Answers;
+use planner::repair::Answers;
 
 /// Continues a run with its original flags, unless others are given. `name` is a member's name or a run id.
 pub async fn continue_run(
@@ -55,10 +55,8 @@ pub async fn continue_run(
     {
         let answers = Answers {
             auth_was_off: decisions.auth_was_off,
-            programs: ProgramArgs {
-                etcdutl: decisions.etcdutl.map(Into::into),
-                etcd_binary: decisions.etcd_binary.map(Into::into),
-            },
+            etcdutl: decisions.etcdutl.map(Into::into),
+            etcd_binary: decisions.etcd_binary.map(Into::into),
             ..Answers::default()
         };
         let mut repair = Repair::new(options, &access, progress, answers, Format::Text, printer)?;

@@ -10,9 +10,9 @@ use engine::{Environment, Options, Scope, command};
 use planner::{Operation, Refusal, RefusalId};
 
 use super::Repair;
-use super::answers::work_of;
 use super::screen::Ending;
 use crate::args::{environment, parse_access_flags};
+use planner::repair::work_of;
 
 impl Repair {
     /// Returns the exit code if the first step would use machines or logins that the user has not asked for.
@@ -24,8 +24,8 @@ impl Repair {
             return Ok(None);
         };
         let mut needed = Vec::new();
-        if let Some((_, flags)) = self.next_operation(&assessment.plan) {
-            needed.push(flags);
+        if let Some((_, flags)) = self.session.planned(&assessment.plan) {
+            needed.push(flags.to_vec());
         } else if assessment.verdict > Verdict::Warning {
             // The question is prepared from the members' files.
             let choices = step.remedy.choices.iter().filter_map(work_of);
@@ -55,7 +55,7 @@ impl Repair {
             return Ok(None);
         }
         printer.error(&refusal.to_error());
-        self.refusals.push(refusal);
+        self.session.refusals.push(refusal);
         self.presenter.conclude(&self.reports);
         self.end(assessment, Ending::Stopped).map(Some)
     }
@@ -75,7 +75,7 @@ impl Repair {
             "the next step needs an ssh login to the nodes, which no flag or settings file asks for",
             "To allow it, run this. Put `USER@` before the host if ssh needs another user.",
         );
-        Some(refusal.with_commands([options.command_with_flags(&self.answers.arguments())]))
+        Some(refusal.with_commands([options.command_with_flags(&self.session.answers.arguments())]))
     }
 
     /// A step can need other flags than the check, such as `--ssh` for a node.
@@ -132,7 +132,7 @@ impl Repair {
 mod tests {
     use cli::output::Printer;
     use diagnosis::testing::world::{Fault, World};
-    use engine::RepairProgress;
+    use planner::repair::RepairProgress;
 
     use super::super::Answers;
     use super::*;
@@ -167,7 +167,7 @@ mod tests {
         let mut without_ssh = repair("--endpoints 127.0.0.1:1");
         let code = without_ssh.check_access(&assessment).await.unwrap();
         assert_eq!(code, Some(crate::exit::REFUSED));
-        let command = without_ssh.refusals[0].commands[0].as_str();
+        let command = without_ssh.session.refusals[0].commands[0].as_str();
         assert_eq!(command, "kubectl etcd-replace repair --ssh n1");
         let environment = without_ssh.environment.clone();
         assert!(

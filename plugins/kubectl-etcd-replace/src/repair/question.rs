@@ -6,14 +6,14 @@ use base::error::{Kind, ShownError};
 use base::list::add_new;
 use diagnosis::report::Assessment;
 use engine::interrupt::cancel_on_interrupt;
-use operations::repair::Work;
 use operations::{data_choice, recover};
+use planner::repair::{Answers, OVERRIDES, Work, step_after, work_of};
 use planner::{
-    Choice, Command, KeptData, Need, Operation, Plan, Refusal, RefusalId, Remedy, Step, StepKind,
+    Choice, Command, KeptData, Need, Operation, Plan, Refusal, RefusalId, Step, StepKind,
 };
 
-use super::Repair;
-use super::answers::{Answers, OVERRIDES, work_of};
+use super::answers::for_recovery;
+use super::{Repair, healthy_members};
 
 /// What the operator is asked, beside the choices of the plan's first step.
 #[derive(Default)]
@@ -41,7 +41,7 @@ impl Repair {
         &mut self,
         assessment: &mut Assessment,
     ) -> Result<Question, ShownError> {
-        if self.refusals.is_empty() {
+        if self.session.refusals.is_empty() {
             // The first join finds the same fault, and knows what the recovery would lose.
             let mut plan = assessment.plan.clone();
             let is_fault = |step: &Step| step.findings == [RefusalId::LogDiffers.as_str()];
@@ -50,7 +50,7 @@ impl Repair {
                 plan.steps.remove(0);
             }
             self.compare_choices(&mut plan, has_faulty_log).await?;
-            if !self.refusals.is_empty() {
+            if !self.session.refusals.is_empty() {
                 assessment.plan = plan;
             }
         }
@@ -75,14 +75,15 @@ impl Repair {
         let mut remedy = step.remedy.clone().with_choices(choices);
 
         let waiting = self.waiting_for_recovery(assessment);
-        let overrides = open(&self.refusals)
+        let overrides = open(&self.session.refusals)
             .map(|it| it.id)
             .filter(|id| OVERRIDES.contains(id));
         let overrides = Answers {
             overridden: overrides.collect(),
             ..Answers::default()
         };
-        let only_needs_overrides = open(&self.refusals).all(|it| OVERRIDES.contains(&it.id));
+        let only_needs_overrides =
+            open(&self.session.refusals).all(|it| OVERRIDES.contains(&it.id));
         for choice in &mut remedy.choices {
             let mut access_flags = self.environment.options.access_flags.clone();
             let (mut answers, keeps_cluster) = match work_of(choice) {
@@ -92,7 +93,10 @@ impl Repair {
                         work,
                         Work::Keep(KeptData::Member { .. } | KeptData::Newest { .. })
                     );
-                    (Answers::allowing(&work, assessment), !is_recovery)
+                    (
+                        Answers::allowing(&work, &assessment.plan, &healthy_members(assessment)),
+                        !is_recovery,
+                    )
                 }
                 None if only_needs_overrides
                     && !overrides.overridden.is_empty()
@@ -107,7 +111,7 @@ impl Repair {
                 // The earlier answers still apply to the rest of the plan, but each loss is accepted only once.
                 answers.add(&Answers {
                     keep: None,
-                    ..self.answers.clone()
+                    ..self.session.answers.clone()
                 });
                 answers.add(&overrides);
                 if keeps_cluster {
@@ -150,7 +154,7 @@ impl Repair {
         else {
             return Ok(());
         };
-        if open(&self.refusals).all(|it| it.id != RefusalId::LogDiffers) {
+        if open(&self.session.refusals).all(|it| it.id != RefusalId::LogDiffers) {
             return Ok(());
         }
         let environment = self.with_access(self.answered_environment(), flags)?;
@@ -159,7 +163,7 @@ impl Repair {
             salvage,
             overwrite,
             accept_data_loss,
-            ..self.answers.for_recovery()
+            ..for_recovery(&self.session.answers)
         };
         let opened = Box::pin(data_choice::recovery_refusals(environment, flags));
         let refusals = match cancel_on_interrupt(opened).await {
@@ -189,8 +193,8 @@ impl Repair {
     /// The nodes that cannot join before a recovery. It joins only those that the members' files still list.
     fn waiting_for_recovery(&self, assessment: &Assessment) -> Vec<String> {
         let mut names = Vec::new();
-        if open(&self.refusals).any(|it| it.id == RefusalId::LogDiffers) {
-            for step in assessment.plan.steps.iter().chain(&self.dropped_steps) {
+        if open(&self.session.refusals).any(|it| it.id == RefusalId::LogDiffers) {
+            for step in self.session.all_steps(&assessment.plan) {
                 if let Some((Operation::Replace { member, .. }, _)) = step.operation() {
                     add_new(&mut names, step.members.iter().chain([member]).cloned());
                 }
@@ -245,15 +249,15 @@ impl Repair {
                     completed.caveat = Some(format!("Do not start {name} yourself."));
                 }
                 let is_requested = self
+                    .session
                     .answers
                     .rejoin
                     .iter()
                     .any(|it| Some(it.as_str()) == member);
                 plan.steps[..=position].rotate_right(1);
-                self.replace_first_step(plan, kind, completed);
                 let is_faulty = refusals.iter().any(|it| it.id == RefusalId::LogDiffers);
-                (self.refusals, self.is_join_optional) =
-                    (refusals, !is_about_data && !is_requested && !is_faulty);
+                self.session.revise(plan, (kind, completed), refusals);
+                self.session.is_join_optional = !is_about_data && !is_requested && !is_faulty;
                 break;
             }
             if is_about_data {
@@ -287,7 +291,7 @@ impl Repair {
         for member in &assessment.observation.members {
             let is_seen =
                 member.answered() || member.process.as_ref().is_some_and(|it| it.pod.is_none());
-            if is_seen && self.answers.destroyed.contains(&member.label) {
+            if is_seen && self.session.answers.destroyed.contains(&member.label) {
                 return refuse(format!(
                     "the machine of {0} responds, which contradicts `--destroyed {0}`",
                     member.label
@@ -295,25 +299,25 @@ impl Repair {
             }
         }
         let Some((keep, (operation, flags))) = self
+            .session
             .answers
             .keep
             .as_ref()
-            .zip(self.next_operation(&assessment.plan))
+            .zip(self.session.planned(&assessment.plan))
         else {
             return Ok(());
         };
-        let member = match &operation {
+        let member = match operation {
             Operation::Replace { member, .. } => Some(member.as_str()),
             Operation::CompareFiles => None,
             _ => return Ok(()),
         };
         let refusals = self
-            .refusals_of(member, &flags, /* is_about_data */ false)
+            .refusals_of(member, flags, /* is_about_data */ false)
             .await?;
         if refusals.iter().any(has_data_choice) {
-            let (kind, remedy) = step_after(&refusals, Command::run(operation, &flags));
-            self.replace_first_step(&mut assessment.plan, kind, remedy);
-            self.refusals = refusals;
+            let step = step_after(&refusals, Command::run(operation.clone(), flags));
+            self.session.revise(&mut assessment.plan, step, refusals);
         } else if member == Some(keep.as_str()) {
             return refuse(format!(
                 "`--keep {keep}` names a member that the plan replaces, and no write was found that only it has"
@@ -330,14 +334,14 @@ impl Repair {
             .choices
             .iter()
             .any(|it| matches!(work_of(it), Some((Work::Keep(_), _))));
-        for step in plan.steps.iter().chain(&self.dropped_steps) {
+        for step in self.session.all_steps(plan) {
             let Some((Operation::Replace { member, .. }, flags)) = step.operation() else {
                 continue;
             };
             let replaces_it = |choice: &Choice| matches!(work_of(choice), Some((Work::Keep(KeptData::Cluster { replaced, .. }), _)) if replaced == *member);
             let is_asked =
                 step.members == question.members || question.remedy.choices.iter().any(replaces_it);
-            if is_asked && !self.refusals.is_empty() {
+            if is_asked && !self.session.refusals.is_empty() {
                 continue;
             }
             let refusals = self
@@ -357,7 +361,7 @@ impl Repair {
             add_new(&mut outlook.access_flags, flags.iter().cloned());
             for refusal in open(&refusals).filter(|it| OVERRIDES.contains(&it.id)) {
                 add_new(&mut outlook.answers.overridden, [refusal.id]);
-                if open(&self.refusals).all(|it| it.sentence != refusal.sentence) {
+                if open(&self.session.refusals).all(|it| it.sentence != refusal.sentence) {
                     add_new(&mut outlook.accepted, [refusal.sentence.clone()]);
                 }
             }
@@ -377,7 +381,7 @@ impl Repair {
         let mut refusals = match cancel_on_interrupt(Box::pin(data_choice::prepare(
             environment,
             member,
-            &self.answers.for_recovery(),
+            &for_recovery(&self.session.answers),
         )))
         .await
         {
@@ -394,24 +398,6 @@ impl Repair {
             !it.overridden && (is_about_data || !it.choices.iter().any(loses_nothing))
         });
         Ok(refusals)
-    }
-
-    /// Also drops the later steps, which assumed that the first would run as planned.
-    pub(super) fn replace_first_step(&mut self, plan: &mut Plan, kind: StepKind, remedy: Remedy) {
-        self.dropped_steps = std::mem::take(&mut plan.steps);
-        if let Some(mut first) = self.dropped_steps.first().cloned() {
-            if matches!(first.operation(), Some((Operation::CompareFiles, _))) {
-                first.members.clear();
-            }
-            plan.steps = Step {
-                kind,
-                remedy,
-                conditions: Vec::new(),
-                notes: Vec::new(),
-                ..first
-            }
-            .split();
-        }
     }
 }
 
@@ -501,53 +487,4 @@ fn has_data_choice(refusal: &Refusal) -> bool {
         .choices
         .iter()
         .any(|it| matches!(work_of(it), Some((Work::Keep(_), _))))
-}
-
-/// Turns refusals into the next step. An operation reads more than a check does, and may name a better one.
-pub(super) fn step_after(refusals: &[Refusal], refused: Command) -> (StepKind, Remedy) {
-    let mut open = Vec::from_iter(open(refusals));
-    if let [refusal] = open[..]
-        && matches!(
-            refusal.id,
-            RefusalId::MembersIntact | RefusalId::StartUnsafe | RefusalId::ChangeWouldBeRefused
-        )
-    {
-        let remedy = refusal.to_remedy();
-        if remedy.is_automatic() {
-            return (StepKind::Automatic, remedy);
-        }
-    }
-    // The commands of a choice are refused until the other causes are gone.
-    open.sort_by_key(|it| (!it.choices.is_empty(), OVERRIDES.contains(&it.id)));
-    let Some(refusal) = open.pop() else {
-        let text = "Run this command yourself.";
-        return (
-            StepKind::Decision,
-            Remedy::new(Need::Attention, [], text, [refused]),
-        );
-    };
-    let mut remedy = refusal.to_remedy();
-    // Each answer has the flags of the other refusals, so those need no step.
-    let earlier = open.into_iter().filter(|it| !OVERRIDES.contains(&it.id));
-    remedy.before.splice(..0, earlier.map(Refusal::to_remedy));
-    if let Some(flag) = &refusal.override_flag
-        && remedy.choices.is_empty()
-    {
-        let own = remedy
-            .commands
-            .iter()
-            .filter(|it| !it.contains(flag.as_str()))
-            .cloned();
-        let choices = [
-            Choice::new("Correct that, and run the repair again.", own),
-            Choice::new(
-                format!("Continue although {}.", refusal.id.title()),
-                [refused.overriding(flag)],
-            ),
-        ];
-        remedy = remedy.with_choices(choices);
-    } else if remedy.commands.is_empty() {
-        remedy.commands.push(refused);
-    }
-    (StepKind::Decision, remedy)
 }

@@ -12,9 +12,9 @@ use health_report::{ReportOptions, render_steps, verdict_line};
 use serde_json::json;
 
 use super::Repair;
-use super::answers::Answers;
 use super::question::{Question, rejoined_by};
 use crate::exit;
+use planner::repair::Answers;
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Ending {
@@ -45,7 +45,7 @@ impl Repair {
             .causes
             .iter()
             .map(|it| format!("{} [{}]", it.sentence(), it.finding.id));
-        let refusals = self.refusals.iter().filter(|it| !it.overridden);
+        let refusals = self.session.refusals.iter().filter(|it| !it.overridden);
         let refusals = refusals.map(|it| format!("{} ({})", it.sentence, it.id));
         for problem in Vec::from_iter(causes.chain(refusals)) {
             if self.shown_problems.insert(problem.clone()) {
@@ -118,18 +118,18 @@ impl Repair {
                 .any(|it| rejoined_by(it).is_some());
         let is_done = assessment.verdict <= Verdict::Warning
             && !is_halfway
-            && (self.refusals.is_empty() || self.is_join_optional)
+            && (self.session.refusals.is_empty() || self.session.is_join_optional)
             && assessment.observation.unfinished_runs.is_empty()
             && assessment.observation.unfinished_recovery().is_none();
         self.presenter.conclude(&self.reports);
         if !self.has_changed_nothing() {
             let listed = || assessment.observation.listed();
-            let rejoin = &mut self.answers.rejoin;
+            let rejoin = &mut self.session.answers.rejoin;
             rejoin.retain(|name| listed().all(|(entry, _)| entry.name != *name));
         }
         let unused = Answers {
-            keep: self.answers.keep.clone(),
-            rejoin: self.answers.rejoin.clone(),
+            keep: self.session.answers.keep.clone(),
+            rejoin: self.session.answers.rejoin.clone(),
             ..Answers::default()
         };
         if unused != Answers::default() {
@@ -167,7 +167,7 @@ impl Repair {
                 let repair = self
                     .environment
                     .options
-                    .command_with_flags(&self.answers.arguments());
+                    .command_with_flags(&self.session.answers.arguments());
                 let commands = Vec::from_iter(start.into_iter().chain([repair])).join("\n  ");
                 self.environment
                     .printer
@@ -215,7 +215,7 @@ impl Repair {
                 "verdict": assessment.verdict,
                 "summary": assessment.summary,
                 "operations": self.reports,
-                "refusals": self.refusals,
+                "refusals": self.session.refusals,
                 "plan": assessment.plan,
             });
             output::print_data(self.environment.printer, self.presenter.format, &result)?;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use planner::RefusalId;
+use planner::repair::RepairProgress;
 use serde::{Deserialize, Serialize};
 
 /// The flags that the journal stores, so that `resume` needs none of them.
@@ -27,17 +28,6 @@ pub struct Choices {
     /// Set if `repair` started the run, so that `resume` goes on with the rest of the plan.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repair: Option<RepairProgress>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct RepairProgress {
-    /// The operations that the user has agreed to.
-    pub confirmed: Vec<planner::Operation>,
-    /// The operations that have begun. None of them is run again.
-    pub tried: Vec<planner::Operation>,
-    /// Whether `--yes` also covers a plan that has changed.
-    pub yes: bool,
 }
 
 impl Choices {

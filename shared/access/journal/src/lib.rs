@@ -11,7 +11,7 @@ mod location;
 mod step_id;
 mod unfinished;
 
-pub use choices::{Choices, RepairProgress};
+pub use choices::Choices;
 pub use directory::{JOURNAL_FILE, Journal, JournalError, is_in_use, load_json};
 pub use event::{Entry, Event, Outcome};
 pub use history::{Run, load_runs, parse};
@@ -19,4 +19,4 @@ pub use kind::Kind;
 pub use location::directory_with;
 pub use location::runs_directory;
 pub use step_id::StepId;
-pub use unfinished::{ended_run_of, unfinished_runs};
+pub use unfinished::unfinished_runs;

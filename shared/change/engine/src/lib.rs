@@ -32,7 +32,7 @@ pub use base::stamp::stamp;
 pub use cluster::Cluster;
 pub use context::{Context, Environment};
 pub use failure::{Failure, refuse};
-pub use journal::{self, Choices, Kind, RepairProgress, StepId};
+pub use journal::{self, Choices, Kind, StepId};
 pub use operation::{Operation, Step, StepText, Steps};
 pub use options::Options;
 pub use plan::{Plan, PlannedStep, Summary, Table};

@@ -8,6 +8,7 @@ use engine::interrupt::cancel_on_interrupt;
 use engine::journal::Run;
 use engine::presenter::{Consent, Presenter};
 use engine::{Environment, Plan, Report};
+use planner::repair::{DATA_QUESTIONS, Work};
 use planner::{KeptData, Operation, Refusal, RefusalId};
 
 use crate::data_choice;
@@ -19,30 +20,6 @@ use crate::replace::Repair;
 use crate::restart::Restart;
 use crate::stop::Stop;
 use crate::{Continuation, Decisions, Unfinished};
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Work {
-    Planned(Operation),
-    /// The remaining variants carry out an answer of the operator.
-    Keep(KeptData),
-    Rejoin(String),
-    RemoveDestroyed(String),
-}
-
-impl Work {
-    fn can_move_old_data(&self) -> bool {
-        matches!(
-            self,
-            Self::Planned(
-                Operation::Resume { .. } | Operation::Replace { .. } | Operation::Remove { .. }
-            ) | Self::Keep(KeptData::Cluster { .. })
-                | Self::Rejoin(_)
-        )
-    }
-}
-
-/// The refusals during an operation that a repair turns into its question about which data to keep.
-pub const DATA_QUESTIONS: [RefusalId; 2] = [RefusalId::MoreDataThanHere, RefusalId::LogDiffers];
 
 pub enum Performed {
     Done(Box<Report>),

@@ -18,6 +18,7 @@ mod proposal;
 mod refusal;
 mod refusal_id;
 mod remedy;
+pub mod repair;
 mod safety;
 pub mod script;
 mod situation;
