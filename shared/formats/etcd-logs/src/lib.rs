@@ -32,8 +32,8 @@ mod wrapper;
 
 pub use catalogue::{
     Catalogue, CatalogueError, Group, MessagePattern, Origin, Phrase, Platform, Project,
-    ProjectVersion, RESTART_LOOP, ResolvingEvent, Severity, Signature, TextKind, VersionRange,
-    catalogue,
+    ProjectVersion, RESTART_LOOP, ResolvingEvent, Role, Severity, Signature, TextKind,
+    VersionRange, catalogue,
 };
 pub use diagnosis::{
     DiagnosedWindow, ExitKind, ExitNote, Finding, FurtherAdvice, LogDiagnosis, MemberState, Note,

@@ -5,6 +5,7 @@
 //! Each finding matches a *signature*, a known message in the catalogue of `etcd_logs`. A signature's *rank*
 //! is its priority as a cause, and each range of ranks covers one topic (docs/development/design/log-signatures.md).
 
+use etcd_logs::Role;
 use etcd_logs::{Finding as LogFinding, LogDiagnosis, MemberState, Severity, Signature};
 use model::MemberObservation;
 
@@ -12,12 +13,6 @@ use model::MemberObservation;
 pub(crate) const MEMBER_REMOVED: &str = "member-removed";
 /// The signature of a member that receives messages for another member id.
 pub(crate) const MEMBER_ID_MISMATCH: &str = "member-id-mismatch";
-/// Signatures of a wrong cluster id or membership. If a healthy member logs one, its peer is at fault.
-const PEER_IDENTITY_RANKS: std::ops::RangeInclusive<u8> = 20..=25;
-/// Signatures of rejected connections. On a healthy member, they concern the other party's certificate.
-const CONNECTION_RANKS: std::ops::RangeInclusive<u8> = 40..=49;
-/// Signatures that are symptoms of another problem, such as timeouts and elections.
-const SYMPTOM_RANKS: std::ops::RangeInclusive<u8> = 50..=59;
 
 /// The diagnosis of the end of a member's log, and where that log was read.
 #[derive(Clone, Debug)]
@@ -130,11 +125,13 @@ pub(crate) fn shows_no_own_fault(finding: &LogFinding, member_is_healthy: bool) 
     let Some(signature) = signature(finding) else {
         return false;
     };
-    // The catalogue marks a symptom by its rank, or with `echo` at any rank.
-    let is_symptom = SYMPTOM_RANKS.contains(&signature.rank) || signature.echo;
+    let is_symptom = signature.role.is_consequence() || signature.echo;
+    // A member that works has been started, and it rejects the connections of another party.
     let is_about_other_party = member_is_healthy
-        && (PEER_IDENTITY_RANKS.contains(&signature.rank)
-            || CONNECTION_RANKS.contains(&signature.rank));
+        && matches!(
+            signature.role,
+            Role::Identity | Role::Start | Role::Tls | Role::Network
+        );
     // A refused request says nothing about the member that refused it.
     let needs_no_action = matches!(signature.severity, Severity::Info | Severity::Refused);
     is_symptom || is_about_other_party || needs_no_action
@@ -145,7 +142,6 @@ pub(crate) fn damages_data(finding: &LogFinding) -> bool {
     signature(finding).is_some_and(|s| {
         // These catalogue groups cover the database, raft snapshots, the write-ahead log and raft.
         let is_about_data = matches!(s.group, 'A'..='D');
-        let ranks_as_cause = s.rank < *SYMPTOM_RANKS.start();
-        is_about_data && ranks_as_cause && s.severity >= Severity::Error
+        is_about_data && s.role.is_cause() && s.severity >= Severity::Error
     })
 }

@@ -6,6 +6,7 @@ signatures:
   - id: db-multiref
     severity: fatal
     rank: 10
+    role: member
     origin: data
     writers: any
     title: "a page of the database is referenced twice"
@@ -38,6 +39,7 @@ signatures:
   - id: db-oob
     severity: fatal
     rank: 10
+    role: member
     origin: data
     writers: any
     title: "the database refers to a page beyond its end"
@@ -61,6 +63,7 @@ signatures:
   - id: db-badtype
     severity: fatal
     rank: 10
+    role: member
     origin: data
     writers: any
     title: "a database page has an invalid type"
@@ -83,6 +86,7 @@ signatures:
   - id: db-pageid
     severity: fatal
     rank: 10
+    role: member
     origin: data
     writers: any
     title: "a database page was overwritten"
@@ -113,6 +117,7 @@ signatures:
   - id: db-alreadyfreed
     severity: fatal
     rank: 10
+    role: member
     origin: data
     writers: any
     title: "a database page was freed twice"
@@ -138,6 +143,7 @@ signatures:
   - id: db-freelist
     severity: fatal
     rank: 10
+    role: member
     origin: data
     writers: any
     title: "the database freelist is corrupt"
@@ -162,6 +168,7 @@ signatures:
   - id: db-open
     severity: fatal
     rank: 10
+    role: member
     origin: data
     writers: any
     title: "the database file cannot be opened"
@@ -213,6 +220,7 @@ signatures:
   - id: db-open-os
     severity: fatal
     rank: 11
+    role: member
     origin: node
     writers: any
     title: "the operating system does not let etcd open its database"
@@ -243,6 +251,7 @@ signatures:
   - id: db-meta
     severity: fatal
     rank: 10
+    role: member
     origin: data
     writers: any
     title: "both meta pages of the database are invalid"
@@ -267,6 +276,7 @@ signatures:
   - id: db-highwater
     severity: fatal
     rank: 10
+    role: member
     origin: data
     writers: any
     title: "the database tree is inconsistent"
@@ -297,6 +307,7 @@ signatures:
   - id: db-keys
     severity: fatal
     rank: 11
+    role: member
     origin: data
     writers: any
     title: "the stored keys or revisions are inconsistent"
@@ -358,6 +369,7 @@ signatures:
   - id: db-crash
     severity: fatal
     rank: 13
+    role: member
     origin: other
     writers: any
     title: "etcd panicked in the database code, so the database is probably corrupt"
@@ -380,6 +392,7 @@ signatures:
   - id: db-sigbus
     severity: fatal
     rank: 12
+    role: member
     origin: data
     writers: any
     title: "the database file is truncated or unreadable"
@@ -406,6 +419,7 @@ signatures:
   - id: db-mmap
     severity: fatal
     rank: 14
+    role: member
     origin: other
     writers: any
     title: "the database file cannot grow or be mapped"
@@ -434,6 +448,7 @@ signatures:
   - id: db-commit
     severity: fatal
     rank: 14
+    role: member
     origin: other
     writers: any
     title: "a database transaction could not be committed"
@@ -487,6 +502,7 @@ signatures:
   - id: defrag-crash
     severity: fatal
     rank: 14
+    role: member
     origin: other
     writers: any
     title: "etcd exited during a defragmentation"
@@ -520,6 +536,8 @@ signatures:
   - id: db-flock
     severity: warning
     rank: 19
+    role: member
+    rule: db-locked
     origin: other
     writers: any
     title: "the database file is locked by another process, or is slow to open"
@@ -549,6 +567,7 @@ signatures:
   - id: db-check
     severity: offline
     rank: 15
+    role: member
     origin: data
     writers: any
     title: "an offline check found freelist errors in the database"
@@ -579,6 +598,7 @@ signatures:
   - id: snapfile-check
     severity: offline
     rank: 15
+    role: member
     origin: other
     writers: any
     title: "a snapshot file failed its integrity check"

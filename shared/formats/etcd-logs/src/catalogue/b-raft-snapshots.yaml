@@ -6,6 +6,7 @@ signatures:
   - id: snap-corrupt
     severity: error
     rank: 16
+    role: member
     origin: data
     writers: any
     title: "a raft snapshot file is corrupt"
@@ -39,6 +40,7 @@ signatures:
   - id: snap-broken
     severity: warning
     rank: 17
+    role: member
     origin: data
     writers: any
     title: "a corrupt raft snapshot file was renamed"
@@ -60,6 +62,7 @@ signatures:
   - id: snap-none
     severity: error
     rank: 16
+    role: member
     origin: data
     writers: any
     title: "no raft snapshot is available"
@@ -81,6 +84,7 @@ signatures:
   - id: snap-db-missing
     severity: fatal
     rank: 11
+    role: member
     origin: data
     writers: any
     title: "the database file of a raft snapshot is missing"
@@ -113,6 +117,7 @@ signatures:
   - id: snap-recover
     severity: fatal
     rank: 14
+    role: member
     origin: data
     writers: any
     title: "the member could not recover from its raft snapshot"
@@ -165,6 +170,7 @@ signatures:
   - id: snap-save
     severity: fatal
     rank: 14
+    role: member
     origin: other
     writers: any
     title: "the snapshot directory cannot be written"
@@ -208,6 +214,7 @@ signatures:
   - id: snap-index
     severity: fatal
     rank: 10
+    role: member
     origin: data
     writers: any
     title: "the database is older than the raft snapshot"
@@ -230,6 +237,7 @@ signatures:
   - id: db-gone
     severity: fatal
     rank: 10
+    role: member
     origin: data
     writers: any
     title: "the database file is missing"
@@ -253,6 +261,7 @@ signatures:
   - id: cindex-never
     severity: warning
     rank: 60
+    role: slowness
     origin: data
     writers: any
     title: "the database has no consistent index"
@@ -274,6 +283,7 @@ signatures:
   - id: snap-send-fail
     severity: error
     rank: 32
+    role: node
     origin: other
     writers: any
     title: "a database snapshot could not be transferred"

@@ -6,6 +6,7 @@ signatures:
   - id: wal-crc
     severity: fatal
     rank: 11
+    role: member
     origin: data
     writers: any
     title: "a record of the write-ahead log is damaged"
@@ -36,6 +37,7 @@ signatures:
   - id: wal-unrepairable
     severity: fatal
     rank: 13
+    role: member
     origin: data
     writers: any
     title: "the write-ahead log cannot be read"
@@ -89,6 +91,7 @@ signatures:
   - id: wal-open
     severity: fatal
     rank: 13
+    role: member
     origin: data
     writers: any
     title: "the write-ahead log cannot be opened"
@@ -125,6 +128,7 @@ signatures:
   - id: wal-locked
     severity: fatal
     rank: 13
+    role: member
     origin: other
     writers: any
     title: "the write-ahead log is locked by another process"
@@ -144,6 +148,7 @@ signatures:
   - id: wal-snap
     severity: fatal
     rank: 12
+    role: member
     origin: data
     writers: any
     title: "the write-ahead log does not match the raft snapshot"
@@ -168,6 +173,7 @@ signatures:
   - id: wal-slice
     severity: fatal
     rank: 12
+    role: member
     origin: data
     writers: any
     title: "entries are missing from the write-ahead log"
@@ -188,6 +194,7 @@ signatures:
   - id: wal-maxentry
     severity: fatal
     rank: 12
+    role: member
     origin: data
     writers: any
     title: "a record of the write-ahead log is longer than its file"
@@ -225,6 +232,7 @@ signatures:
   - id: wal-save
     severity: fatal
     rank: 14
+    role: member
     origin: other
     writers: any
     title: "the write-ahead log cannot be written"
@@ -279,6 +287,7 @@ signatures:
   - id: data-dir-gone
     severity: fatal
     rank: 13
+    role: member
     origin: other
     writers: any
     title: "the data directory was moved or deleted while etcd was running"

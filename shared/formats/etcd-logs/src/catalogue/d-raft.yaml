@@ -6,6 +6,7 @@ signatures:
   - id: raft-tocommit
     severity: fatal
     rank: 10
+    role: member
     origin: data
     writers: any
     title: "this member lost raft entries that it had acknowledged"
@@ -33,6 +34,7 @@ signatures:
   - id: raft-commit-range
     severity: fatal
     rank: 10
+    role: member
     origin: data
     writers: any
     title: "the stored raft state points outside the raft log"
@@ -61,6 +63,7 @@ signatures:
   - id: raft-conflict
     severity: fatal
     rank: 10
+    role: member
     origin: data
     writers: any
     title: "members have conflicting raft histories"
@@ -83,6 +86,7 @@ signatures:
   - id: raft-confstate
     severity: fatal
     rank: 14
+    role: member
     origin: data
     writers: any
     title: "the stored raft state has no member configuration"
@@ -104,6 +108,7 @@ signatures:
   - id: raft-election
     severity: warning
     rank: 56
+    role: symptom
     origin: other
     writers: any
     title: "the member keeps starting elections"
@@ -127,6 +132,7 @@ signatures:
   - id: raft-lostleader
     severity: warning
     rank: 57
+    role: symptom
     origin: other
     writers: any
     title: "the leader was lost or changed"
@@ -153,6 +159,7 @@ signatures:
   - id: raft-stepdown
     severity: warning
     rank: 54
+    role: peer
     origin: other
     writers: any
     title: "the leader stepped down because it lost quorum"

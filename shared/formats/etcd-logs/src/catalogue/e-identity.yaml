@@ -6,6 +6,8 @@ signatures:
   - id: cluster-id-mismatch
     severity: error
     rank: 20
+    role: identity
+    rule: cluster-id-mismatch
     origin: data
     writers: any
     title: "two members belong to different clusters"
@@ -54,6 +56,7 @@ signatures:
   - id: member-id-mismatch
     severity: error
     rank: 21
+    role: identity
     origin: other
     writers: any
     title: "a peer expects another member at this address"
@@ -85,6 +88,7 @@ signatures:
   - id: member-not-found
     severity: error
     rank: 23
+    role: identity
     origin: other
     writers: any
     title: "a member is not in the member list of its peer"
@@ -115,6 +119,7 @@ signatures:
   - id: removed-stream
     severity: warning
     rank: 24
+    role: identity
     origin: other
     writers: any
     title: "a removed member tried to connect"
@@ -146,6 +151,7 @@ signatures:
   - id: member-removed
     severity: fatal
     rank: 18
+    role: member
     origin: data
     writers: any
     title: "this member was removed from the cluster"
@@ -186,6 +192,7 @@ signatures:
   - id: already-bootstrapped
     severity: fatal
     rank: 18
+    role: member
     origin: data
     writers: any
     title: "an existing member has lost its data"
@@ -209,6 +216,7 @@ signatures:
   - id: count-unequal
     severity: fatal
     rank: 18
+    role: member
     origin: data
     writers: any
     title: "--initial-cluster does not match the member list"
@@ -235,6 +243,7 @@ signatures:
   - id: peerurl-nomatch
     severity: fatal
     rank: 17
+    role: member
     origin: data
     writers: any
     title: "a peer URL differs from the one in the member list"
@@ -257,6 +266,7 @@ signatures:
   - id: address-changed
     severity: error
     rank: 21
+    role: identity
     origin: node
     writers: any
     title: "this server's address differs from its address in the member list"
@@ -285,6 +295,7 @@ signatures:
   - id: fetch-cluster
     severity: fatal
     rank: 22
+    role: identity
     origin: other
     writers: any
     title: "the member cannot fetch cluster information from any peer"
@@ -312,6 +323,7 @@ signatures:
   - id: incompatible
     severity: fatal
     rank: 18
+    role: member
     origin: node
     writers: any
     title: "this etcd version is incompatible with the running cluster"
@@ -330,6 +342,7 @@ signatures:
   - id: name-not-in-list
     severity: fatal
     rank: 18
+    role: member
     origin: data
     writers: any
     title: "--name is not in --initial-cluster"
@@ -348,6 +361,7 @@ signatures:
   - id: advertise-mismatch
     severity: fatal
     rank: 18
+    role: member
     origin: data
     writers: any
     title: "--initial-cluster and --initial-advertise-peer-urls differ"
@@ -376,6 +390,7 @@ signatures:
   - id: cluster-flag
     severity: fatal
     rank: 18
+    role: member
     origin: data
     writers: any
     title: "--initial-cluster is not valid"
@@ -394,6 +409,7 @@ signatures:
   - id: dup-url
     severity: fatal
     rank: 19
+    role: member
     origin: other
     writers: any
     title: "two members share a URL or a name"
@@ -424,6 +440,7 @@ signatures:
   - id: local-id
     severity: fatal
     rank: 19
+    role: member
     origin: data
     writers: any
     title: "this member is missing from its member list or is listed twice"
@@ -445,6 +462,7 @@ signatures:
   - id: restore-flags
     severity: fatal
     rank: 18
+    role: member
     origin: data
     writers: any
     title: "this member is not in the member list of its own data"
@@ -465,6 +483,7 @@ signatures:
   - id: no-config
     severity: fatal
     rank: 19
+    role: member
     origin: data
     writers: any
     title: "the data directory is empty and no initial cluster is configured"
@@ -494,6 +513,7 @@ signatures:
   - id: removal-panic
     severity: fatal
     rank: 10
+    role: member
     origin: data
     writers: any
     title: "etcd panics while replaying a member removal"
@@ -526,6 +546,7 @@ signatures:
   - id: promotion-panic
     severity: fatal
     rank: 18
+    role: member
     origin: data
     writers: any
     title: "etcd panics while replaying a membership change"
@@ -548,6 +569,7 @@ signatures:
   - id: discovery
     severity: error
     rank: 25
+    role: identity
     origin: data
     writers: any
     title: "cluster discovery failed"

@@ -6,6 +6,7 @@ signatures:
   - id: not-enough-started
     severity: refused
     rank: 72
+    role: refusal
     origin: other
     writers: any
     title: "a membership change was refused: too few started members"
@@ -38,6 +39,7 @@ signatures:
   - id: unhealthy-cluster
     severity: refused
     rank: 71
+    role: refusal
     origin: other
     writers: any
     title: "a membership change was refused: not all members are connected"
@@ -78,6 +80,7 @@ signatures:
   - id: remove-breaks-quorum
     severity: refused
     rank: 70
+    role: refusal
     origin: other
     writers: any
     title: "a member removal was refused: it would break quorum"
@@ -101,6 +104,7 @@ signatures:
   - id: member-notfound
     severity: refused
     rank: 74
+    role: refusal
     origin: other
     writers: any
     title: "the member ID was not found"
@@ -120,6 +124,7 @@ signatures:
   - id: peerurl-exists
     severity: refused
     rank: 73
+    role: refusal
     origin: other
     writers: any
     title: "the peer URL or id is already in the member list"
@@ -144,6 +149,7 @@ signatures:
   - id: learner-notready
     severity: refused
     rank: 75
+    role: refusal
     origin: other
     writers: any
     title: "the learner is not in sync yet"
@@ -169,6 +175,7 @@ signatures:
   - id: learner-not
     severity: refused
     rank: 78
+    role: refusal
     origin: other
     writers: any
     title: "the member is already a voting member"
@@ -188,6 +195,7 @@ signatures:
   - id: learner-toomany
     severity: refused
     rank: 76
+    role: refusal
     origin: other
     writers: any
     title: "the cluster already has a learner"
@@ -209,6 +217,7 @@ signatures:
   - id: confchange-rejected
     severity: refused
     rank: 77
+    role: refusal
     origin: other
     writers: any
     title: "this member rejected a membership change"
@@ -235,6 +244,7 @@ signatures:
   - id: learner-toomany-boot
     severity: fatal
     rank: 18
+    role: member
     origin: node
     writers: any
     title: "promoted members became learners again after an upgrade"
@@ -256,6 +266,7 @@ signatures:
   - id: learner-rpc
     severity: info
     rank: 79
+    role: refusal
     origin: other
     writers: any
     title: "a client sent a request that a learner cannot serve"

@@ -6,6 +6,8 @@ signatures:
   - id: nospace
     severity: critical
     rank: 26
+    role: node
+    rule: alarm-nospace
     origin: other
     writers: any
     title: "the database reached its quota"
@@ -63,6 +65,7 @@ signatures:
   - id: alarm-raised
     severity: critical
     rank: 28
+    role: node
     origin: other
     writers: any
     title: "an alarm is active"
@@ -88,6 +91,7 @@ signatures:
   - id: corrupt-cluster
     severity: critical
     rank: 25
+    role: identity
     origin: other
     writers: any
     title: "the CORRUPT alarm is active"
@@ -118,6 +122,8 @@ signatures:
   - id: hash-divergence
     severity: critical
     rank: 15
+    role: member
+    rule: hash-mismatch
     origin: data
     writers: any
     title: "a member's data differs from its peers"
@@ -159,6 +165,7 @@ signatures:
   - id: future-rev
     severity: error
     rank: 61
+    role: slowness
     origin: other
     writers: any
     title: "a client requested a future revision"
@@ -179,6 +186,7 @@ signatures:
   - id: disk-full
     severity: fatal
     rank: 30
+    role: node
     origin: other
     writers: etcd
     title: "the file system is full"
@@ -199,6 +207,7 @@ signatures:
   - id: disk-ro
     severity: fatal
     rank: 31
+    role: node
     origin: node
     writers: etcd
     title: "the disk is failing or the file system is read-only"

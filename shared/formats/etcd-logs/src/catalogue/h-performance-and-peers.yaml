@@ -6,6 +6,8 @@ signatures:
   - id: slow-apply
     severity: warning
     rank: 63
+    role: slowness
+    rule: slow-applies
     origin: other
     writers: any
     title: "requests take too long"
@@ -33,6 +35,8 @@ signatures:
   - id: expensive-read
     severity: warning
     rank: 63
+    role: slowness
+    rule: slow-applies
     origin: other
     writers: any
     title: "a client makes expensive reads"
@@ -63,6 +67,7 @@ signatures:
   - id: request-waited
     severity: info
     rank: 65
+    role: slowness
     origin: other
     writers: any
     title: "requests waited for raft"
@@ -87,6 +92,8 @@ signatures:
   - id: slow-fsync
     severity: warning
     rank: 60
+    role: slowness
+    rule: disk-slow
     origin: other
     writers: any
     title: "the disk is slow"
@@ -112,6 +119,8 @@ signatures:
   - id: slow-heartbeat
     severity: warning
     rank: 62
+    role: slowness
+    rule: heartbeats-missed
     origin: other
     writers: any
     title: "the leader is sending heartbeats late"
@@ -142,6 +151,7 @@ signatures:
   - id: slow-readindex
     severity: warning
     rank: 58
+    role: symptom
     origin: other
     writers: any
     title: "linearizable reads are timing out"
@@ -171,6 +181,8 @@ signatures:
   - id: clock
     severity: warning
     rank: 64
+    role: slowness
+    rule: clock-differs
     origin: other
     writers: any
     title: "the clocks of two members differ"
@@ -195,6 +207,7 @@ signatures:
   - id: snapshot-catch-up
     severity: warning
     rank: 50
+    role: peer
     origin: other
     writers: any
     title: "the member is catching up with a snapshot from the leader"
@@ -217,6 +230,7 @@ signatures:
   - id: peer-unhealthy
     severity: warning
     rank: 50
+    role: peer
     origin: other
     writers: any
     title: "a peer is unreachable"
@@ -243,6 +257,7 @@ signatures:
   - id: peer-lost
     severity: warning
     rank: 51
+    role: peer
     origin: other
     writers: any
     title: "the connection to a peer was lost"
@@ -274,6 +289,7 @@ signatures:
   - id: peer-dropped
     severity: warning
     rank: 55
+    role: symptom
     origin: other
     writers: any
     title: "messages to a peer were dropped"
@@ -300,6 +316,7 @@ signatures:
   - id: peer-url
     severity: warning
     rank: 53
+    role: peer
     origin: other
     writers: any
     title: "a member's peer URL is unreachable"
@@ -324,6 +341,7 @@ signatures:
   - id: no-leader
     severity: critical
     rank: 52
+    role: peer
     origin: other
     writers: any
     title: "there is no leader"
@@ -344,6 +362,7 @@ signatures:
   - id: leader-changed
     severity: warning
     rank: 57
+    role: symptom
     origin: other
     writers: any
     title: "reads failed because the leader changed"
@@ -366,6 +385,7 @@ signatures:
   - id: timeout
     severity: error
     rank: 59
+    role: symptom
     origin: other
     writers: any
     title: "requests are timing out"
@@ -394,6 +414,7 @@ signatures:
   - id: health-failed
     severity: warning
     rank: 59
+    role: symptom
     origin: other
     writers: any
     title: "the member fails its health check"
@@ -427,6 +448,7 @@ signatures:
   - id: overload
     severity: error
     rank: 61
+    role: slowness
     origin: other
     writers: etcd
     title: "requests are too frequent or too large"
@@ -452,6 +474,7 @@ signatures:
   - id: publish
     severity: warning
     rank: 58
+    role: symptom
     origin: other
     writers: any
     title: "the member cannot register with the cluster"
@@ -477,6 +500,7 @@ signatures:
   - id: stopped
     severity: info
     rank: 90
+    role: harmless
     origin: other
     writers: any
     title: "a request arrived during shutdown"
@@ -495,6 +519,8 @@ signatures:
   - id: fd-limit
     severity: warning
     rank: 33
+    role: node
+    rule: file-descriptors
     origin: other
     writers: etcd
     title: "etcd is running out of file descriptors"
@@ -520,6 +546,8 @@ signatures:
   - id: oom
     severity: fatal
     rank: 19
+    role: member
+    rule: process-oom
     origin: node
     writers: any
     title: "etcd ran out of memory"
@@ -573,6 +601,7 @@ signatures:
   - id: unit-killed
     severity: fatal
     rank: 20
+    role: member
     origin: other
     writers: any
     title: "etcd was killed with SIGKILL"

@@ -6,6 +6,7 @@ signatures:
   - id: tls-bad-cert
     severity: error
     rank: 44
+    role: tls
     origin: connection
     writers: etcd
     title: "a TLS certificate was rejected"
@@ -52,6 +53,8 @@ signatures:
   - id: tls-expired
     severity: critical
     rank: 40
+    role: tls
+    rule: cert-expired
     origin: connection
     writers: etcd
     title: "a certificate has expired or is not yet valid"
@@ -83,6 +86,8 @@ signatures:
   - id: tls-unknown-ca
     severity: error
     rank: 41
+    role: tls
+    rule: cert-foreign
     origin: connection
     writers: etcd
     title: "a certificate is signed by an unknown CA"
@@ -110,6 +115,7 @@ signatures:
   - id: tls-san
     severity: error
     rank: 42
+    role: tls
     origin: connection
     writers: etcd
     title: "a certificate is not valid for this address"
@@ -145,6 +151,7 @@ signatures:
   - id: tls-eku
     severity: error
     rank: 43
+    role: tls
     origin: connection
     writers: etcd
     title: "a certificate is missing or has the wrong key usage"
@@ -167,6 +174,7 @@ signatures:
   - id: tls-no-client-cert
     severity: refused
     rank: 75
+    role: refusal
     origin: other
     writers: etcd
     title: "a client without a certificate was refused"
@@ -189,6 +197,7 @@ signatures:
   - id: tls-plain
     severity: error
     rank: 43
+    role: tls
     origin: connection
     writers: etcd
     title: "one side uses HTTP and the other HTTPS"
@@ -217,6 +226,7 @@ signatures:
   - id: tls-version
     severity: error
     rank: 43
+    role: tls
     origin: connection
     writers: etcd
     title: "the two sides have no TLS version or cipher suite in common"
@@ -241,6 +251,7 @@ signatures:
   - id: tls-file
     severity: fatal
     rank: 34
+    role: node
     origin: node
     writers: etcd
     title: "a certificate or key file is unusable"
@@ -303,6 +314,7 @@ signatures:
   - id: flag-file
     severity: fatal
     rank: 19
+    role: member
     origin: node
     writers: etcd
     title: "the configuration file or the log file cannot be opened"
@@ -331,6 +343,7 @@ signatures:
   - id: jwt-key
     severity: fatal
     rank: 19
+    role: member
     origin: node
     writers: any
     title: "the JWT signing key cannot be loaded"
@@ -353,6 +366,7 @@ signatures:
   - id: net-refused
     severity: error
     rank: 54
+    role: peer
     origin: other
     writers: etcd
     title: "a connection was refused"
@@ -377,6 +391,7 @@ signatures:
   - id: net-timeout
     severity: error
     rank: 54
+    role: peer
     origin: other
     writers: etcd
     title: "another host is unreachable or does not answer"
@@ -409,6 +424,7 @@ signatures:
   - id: net-dns
     severity: error
     rank: 49
+    role: network
     origin: connection
     writers: etcd
     title: "a host name does not resolve"
@@ -441,6 +457,7 @@ signatures:
   - id: net-proxy
     severity: error
     rank: 45
+    role: network
     origin: connection
     writers: etcd
     title: "an HTTP proxy intercepts traffic between members"
@@ -480,6 +497,7 @@ signatures:
   - id: bind
     severity: fatal
     rank: 30
+    role: node
     origin: node
     writers: etcd
     title: "a port is already in use"
@@ -506,6 +524,7 @@ signatures:
   - id: bind-addr
     severity: fatal
     rank: 30
+    role: node
     origin: node
     writers: etcd
     title: "the listen address does not belong to this host"
@@ -539,6 +558,7 @@ signatures:
   - id: perm
     severity: fatal
     rank: 32
+    role: node
     origin: node
     writers: etcd
     title: "access to the data directory is denied"
@@ -580,6 +600,7 @@ signatures:
   - id: confined
     severity: fatal
     rank: 31
+    role: node
     origin: node
     writers: etcd
     title: "etcd runs in a snap, and may not use this path"
@@ -599,6 +620,7 @@ signatures:
   - id: path-unusable
     severity: fatal
     rank: 33
+    role: node
     origin: node
     writers: etcd
     title: "the operating system refuses an operation on one of etcd's paths"
@@ -628,6 +650,7 @@ signatures:
   - id: data-dir-unusable
     severity: fatal
     rank: 33
+    role: node
     origin: node
     writers: any
     title: "the data directory cannot be listed"
@@ -652,6 +675,7 @@ signatures:
   - id: env-unknown
     severity: info
     rank: 95
+    role: harmless
     origin: other
     writers: any
     title: "an unknown ETCD_ variable is set"
@@ -671,6 +695,7 @@ signatures:
   - id: data-junk
     severity: warning
     rank: 80
+    role: harmless
     origin: other
     writers: any
     title: "the data directory contains unexpected files"
@@ -692,6 +717,7 @@ signatures:
   - id: config-file
     severity: fatal
     rank: 18
+    role: member
     origin: node
     writers: etcd
     title: "etcd cannot parse its configuration file"
@@ -713,6 +739,7 @@ signatures:
   - id: flags
     severity: fatal
     rank: 19
+    role: member
     origin: node
     writers: any
     title: "the etcd flags are invalid"
@@ -769,6 +796,7 @@ signatures:
   - id: wrong-binary
     severity: fatal
     rank: 19
+    role: member
     origin: node
     writers: any
     title: "this etcd cannot run on the architecture of the node"
@@ -791,6 +819,7 @@ signatures:
   - id: unit-exec
     severity: fatal
     rank: 19
+    role: member
     origin: node
     writers: any
     title: "systemd cannot run the command of the unit"

@@ -6,6 +6,7 @@ signatures:
   - id: ver-downgrade
     severity: fatal
     rank: 18
+    role: member
     origin: node
     writers: any
     title: "this version is older than the cluster"
@@ -35,6 +36,7 @@ signatures:
   - id: downgrade-stuck
     severity: warning
     rank: 80
+    role: harmless
     origin: other
     writers: any
     title: "the requested downgrade cannot proceed"
@@ -58,6 +60,7 @@ signatures:
   - id: ver-remote
     severity: fatal
     rank: 19
+    role: member
     origin: node
     writers: any
     title: "the member versions are too far apart"
@@ -84,6 +87,7 @@ signatures:
   - id: ver-peer
     severity: error
     rank: 46
+    role: network
     origin: other
     writers: any
     title: "a peer rejects the etcd version of this member"
@@ -104,6 +108,7 @@ signatures:
   - id: ver-leader
     severity: warning
     rank: 81
+    role: harmless
     origin: other
     writers: any
     title: "the members run different versions"
@@ -128,6 +133,7 @@ signatures:
   - id: v2-content
     severity: fatal
     rank: 18
+    role: member
     origin: node
     writers: any
     title: "v2 data prevents etcd from starting"
@@ -156,6 +162,7 @@ signatures:
   - id: v2-warn
     severity: warning
     rank: 82
+    role: harmless
     origin: other
     writers: any
     title: "the v2 store contains keys"
@@ -174,6 +181,7 @@ signatures:
   - id: v2-proxy
     severity: fatal
     rank: 18
+    role: member
     origin: node
     writers: any
     title: "the data directory belongs to a v2 proxy"
@@ -192,6 +200,7 @@ signatures:
   - id: member-and-proxy
     severity: fatal
     rank: 18
+    role: member
     origin: node
     writers: any
     title: "the data directory has both a member and a proxy subdirectory"
@@ -213,6 +222,7 @@ signatures:
   - id: v2v3-members
     severity: fatal
     rank: 48
+    role: network
     origin: other
     writers: any
     title: "the member lists in the v2 and v3 stores differ"
@@ -238,6 +248,7 @@ signatures:
   - id: zombie-members
     severity: warning
     rank: 80
+    role: harmless
     origin: other
     writers: any
     title: "the database lists a removed member, which an upgrade to 3.6 would bring back"
@@ -267,6 +278,7 @@ signatures:
   - id: schema
     severity: fatal
     rank: 18
+    role: member
     origin: data
     writers: any
     title: "this etcd version does not support the storage version"
@@ -289,6 +301,7 @@ signatures:
   - id: db-tx-closed
     severity: fatal
     rank: 14
+    role: member
     origin: other
     writers: any
     title: "etcd used a database transaction that it had closed"
@@ -308,6 +321,7 @@ signatures:
   - id: confstate-missing
     severity: warning
     rank: 80
+    role: harmless
     origin: other
     writers: any
     title: "etcd cannot update its storage version: missing confstate information"

@@ -6,6 +6,7 @@ signatures:
   - id: bootstrap-token
     severity: fatal
     rank: 22
+    role: identity
     origin: node
     writers: any
     title: "the server token is not the one that the data was written with"
@@ -26,6 +27,7 @@ signatures:
   - id: duplicate-node-name
     severity: fatal
     rank: 22
+    role: identity
     origin: other
     writers: any
     title: "the member list already has a member with this node's name"
@@ -45,6 +47,7 @@ signatures:
   - id: newer-credentials
     severity: fatal
     rank: 22
+    role: identity
     origin: node
     writers: any
     title: "certificates or credentials on disk are newer than those in etcd"
@@ -65,6 +68,7 @@ signatures:
   - id: reset-done
     severity: fatal
     rank: 22
+    role: identity
     origin: node
     writers: any
     title: "the server was started with --cluster-reset again"
@@ -84,6 +88,7 @@ signatures:
   - id: reconcile-no-answer
     severity: error
     rank: 53
+    role: peer
     origin: other
     writers: any
     title: "the server cannot start, because the local etcd does not answer"
@@ -107,6 +112,7 @@ signatures:
   - id: startup-defrag-timeout
     severity: error
     rank: 53
+    role: peer
     origin: other
     writers: any
     title: "the server cannot start, because defragmenting etcd takes too long"
@@ -129,6 +135,7 @@ signatures:
   - id: dir-not-empty
     severity: error
     rank: 53
+    role: peer
     origin: other
     writers: any
     title: "the data directory is not empty"
@@ -155,6 +162,7 @@ signatures:
   - id: join-dead-member
     severity: error
     rank: 52
+    role: peer
     origin: other
     writers: any
     title: "kubeadm found a listed member that does not answer"
@@ -178,6 +186,7 @@ signatures:
   - id: join-not-started
     severity: error
     rank: 53
+    role: peer
     origin: other
     writers: any
     title: "the member that kubeadm added did not become available"
@@ -201,6 +210,7 @@ signatures:
   - id: join-no-answer
     severity: error
     rank: 53
+    role: peer
     origin: other
     writers: any
     title: "the joining node got no answer from the existing members"
@@ -223,6 +233,7 @@ signatures:
   - id: upgrade-failed
     severity: error
     rank: 56
+    role: symptom
     origin: other
     writers: any
     title: "kubeadm could not upgrade etcd"
@@ -249,6 +260,7 @@ signatures:
   - id: local-etcd-down
     severity: error
     rank: 53
+    role: peer
     origin: other
     writers: any
     title: "a client cannot reach the local etcd: nothing listens on port 2379"
@@ -273,6 +285,7 @@ signatures:
   - id: sandbox-changed
     severity: error
     rank: 54
+    role: peer
     origin: other
     writers: any
     title: "the kubelet keeps re-creating the pod's sandbox"
@@ -293,6 +306,7 @@ signatures:
   - id: probe-failed
     severity: error
     rank: 55
+    role: symptom
     origin: other
     writers: any
     title: "the kubelet restarts etcd after failed probes"
@@ -316,6 +330,7 @@ signatures:
   - id: pod-backoff
     severity: error
     rank: 56
+    role: symptom
     origin: other
     writers: any
     title: "the etcd container keeps exiting"
@@ -342,6 +357,7 @@ signatures:
   - id: talos-restart
     severity: error
     rank: 56
+    role: symptom
     origin: other
     writers: any
     title: "etcd exited, and Talos restarts it"
@@ -361,6 +377,7 @@ signatures:
   - id: talos-waiting
     severity: error
     rank: 56
+    role: symptom
     origin: other
     writers: any
     title: "Talos has not started etcd, because the node has not joined a cluster"
@@ -388,6 +405,7 @@ signatures:
   - id: talos-no-spec
     severity: error
     rank: 57
+    role: symptom
     origin: other
     writers: any
     title: "Talos has not started etcd, because it cannot generate etcd's configuration"
@@ -411,6 +429,7 @@ signatures:
   - id: chart-prestop
     severity: error
     rank: 53
+    role: peer
     origin: other
     writers: any
     title: "the pod's preStop hook failed, so its member is probably still listed"
@@ -431,6 +450,7 @@ signatures:
   - id: chart-rejoin
     severity: error
     rank: 53
+    role: peer
     origin: other
     writers: any
     title: "the container's startup script cannot rejoin the cluster"
@@ -453,6 +473,7 @@ signatures:
   - id: client-tls-file
     severity: warning
     rank: 70
+    role: refusal
     origin: other
     writers: etcd
     title: "etcdctl or another client cannot use its own certificate or key file"
@@ -476,6 +497,7 @@ signatures:
   - id: client-v2-api
     severity: warning
     rank: 70
+    role: refusal
     origin: other
     writers: any
     title: "a client uses the v2 API, which this endpoint does not serve"
@@ -497,6 +519,7 @@ signatures:
   - id: rke2-kubelet-exits
     severity: error
     rank: 52
+    role: peer
     origin: other
     writers: any
     title: "RKE2's kubelet exits, so it cannot start etcd's pod"
@@ -518,6 +541,7 @@ signatures:
   - id: openshift-member-unhealthy
     severity: warning
     rank: 58
+    role: symptom
     origin: other
     writers: any
     title: "OpenShift's etcd operator reports an unhealthy member, and a quorum"
@@ -541,6 +565,7 @@ signatures:
   - id: talos-not-up
     severity: warning
     rank: 78
+    role: refusal
     origin: other
     writers: any
     title: "Talos is waiting for etcd, which has not come up"
@@ -564,6 +589,7 @@ signatures:
   - id: no-answer
     severity: error
     rank: 59
+    role: symptom
     origin: other
     writers: etcd
     title: "etcd did not answer a client"
@@ -624,6 +650,7 @@ signatures:
   - id: lease-lost
     severity: error
     rank: 63
+    role: slowness
     origin: other
     writers: any
     title: "a controller could not renew its leader lease and exited"
@@ -642,6 +669,7 @@ signatures:
   - id: undecryptable
     severity: error
     rank: 61
+    role: slowness
     origin: other
     writers: any
     title: "the API server cannot decrypt what is stored in etcd"
@@ -661,6 +689,7 @@ signatures:
   - id: auth-refused
     severity: refused
     rank: 77
+    role: refusal
     origin: other
     writers: any
     title: "a client's credentials were refused"
@@ -687,6 +716,7 @@ signatures:
   - id: compacted
     severity: info
     rank: 91
+    role: harmless
     origin: other
     writers: any
     title: "a client asked for a revision that has been compacted"
@@ -704,6 +734,7 @@ signatures:
   - id: unknown-user
     severity: info
     rank: 91
+    role: harmless
     origin: other
     writers: etcd
     title: "a client's certificate names no etcd user"
@@ -721,6 +752,7 @@ signatures:
   - id: dial-canceled
     severity: info
     rank: 91
+    role: harmless
     origin: other
     writers: any
     title: "a client canceled a connection that it no longer needed"
@@ -743,6 +775,7 @@ signatures:
   - id: client-no-gateway
     severity: warning
     rank: 70
+    role: refusal
     origin: other
     writers: any
     title: "a client needs the HTTP gateway, which this endpoint does not serve"
@@ -761,6 +794,7 @@ signatures:
   - id: etcdctl-command-removed
     severity: warning
     rank: 70
+    role: refusal
     origin: other
     writers: any
     title: "etcdctl 3.6 no longer has this command"
@@ -783,6 +817,7 @@ signatures:
   - id: health-check-passed
     severity: info
     rank: 95
+    role: harmless
     origin: other
     writers: any
     title: "a health check of etcd succeeded"

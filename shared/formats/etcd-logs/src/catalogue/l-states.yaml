@@ -7,6 +7,7 @@ signatures:
   - id: no-quorum
     severity: critical
     rank: 50
+    role: peer
     origin: other
     writers: any
     title: "the member has no leader, so it has no quorum"
@@ -29,6 +30,7 @@ signatures:
   - id: restart-loop
     severity: warning
     rank: 50
+    role: peer
     origin: other
     writers: any
     title: "etcd keeps restarting"

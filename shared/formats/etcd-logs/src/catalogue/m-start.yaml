@@ -7,6 +7,7 @@ signatures:
   - id: kubelet-flag
     severity: fatal
     rank: 23
+    role: start
     origin: node
     writers: any
     title: "the kubelet exits because of an unknown flag or feature gate"
@@ -34,6 +35,7 @@ signatures:
   - id: kubelet-config
     severity: fatal
     rank: 23
+    role: start
     origin: node
     writers: any
     title: "the kubelet exits because its configuration is missing or invalid"
@@ -62,6 +64,7 @@ signatures:
   - id: kubelet-swap
     severity: fatal
     rank: 23
+    role: start
     origin: node
     writers: any
     title: "the kubelet exits because swap is on"
@@ -81,6 +84,7 @@ signatures:
   - id: kubelet-certificate
     severity: fatal
     rank: 23
+    role: start
     origin: node
     writers: any
     title: "the kubelet exits because its client certificate or kubeconfig is expired or missing"
@@ -104,6 +108,7 @@ signatures:
   - id: runtime-down
     severity: fatal
     rank: 23
+    role: start
     origin: node
     writers: any
     title: "the kubelet cannot reach the container runtime"
@@ -133,6 +138,7 @@ signatures:
   - id: kubelet-pod-path
     severity: fatal
     rank: 24
+    role: start
     origin: node
     writers: any
     title: "the kubelet's directory of static pods does not exist"
@@ -155,6 +161,7 @@ signatures:
   - id: manifest-unreadable
     severity: fatal
     rank: 24
+    role: start
     origin: node
     writers: any
     title: "the kubelet cannot read etcd's manifest"
@@ -177,6 +184,7 @@ signatures:
   - id: pod-rejected
     severity: fatal
     rank: 24
+    role: start
     origin: node
     writers: any
     title: "the kubelet rejects the etcd pod"
@@ -203,6 +211,7 @@ signatures:
   - id: pause-image
     severity: fatal
     rank: 24
+    role: start
     origin: node
     writers: any
     title: "the runtime cannot get the pause image"
@@ -228,6 +237,7 @@ signatures:
   - id: pod-image
     severity: fatal
     rank: 24
+    role: start
     origin: node
     writers: any
     title: "the runtime cannot get etcd's image"
@@ -262,6 +272,7 @@ signatures:
   - id: program-missing
     severity: fatal
     rank: 24
+    role: start
     origin: node
     writers: any
     title: "the container's command does not exist in its image"
@@ -287,6 +298,7 @@ signatures:
   - id: pod-cannot-start
     severity: fatal
     rank: 24
+    role: start
     origin: node
     writers: any
     title: "a volume of etcd's container cannot be mounted"
@@ -315,6 +327,7 @@ signatures:
   - id: unit-file-missing
     severity: fatal
     rank: 23
+    role: start
     origin: node
     writers: any
     title: "systemd cannot read an environment file of etcd's unit"

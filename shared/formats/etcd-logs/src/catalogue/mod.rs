@@ -14,7 +14,8 @@ pub(crate) use load::Candidate;
 pub use load::{Catalogue, CatalogueError, catalogue};
 pub(crate) use signature::RemedyCommand;
 pub use signature::{
-    Group, MessagePattern, Origin, Phrase, ResolvingEvent, Severity, Signature, TextKind, Writers,
+    Group, MessagePattern, Origin, Phrase, ResolvingEvent, Role, Severity, Signature, TextKind,
+    Writers,
 };
 pub(crate) use version_range::parse_version_numbers;
 pub use version_range::{Project, ProjectVersion, VersionRange};

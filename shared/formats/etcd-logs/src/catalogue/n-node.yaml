@@ -6,6 +6,7 @@ signatures:
   - id: disk-failing
     severity: fatal
     rank: 29
+    role: node
     origin: node
     writers: etcd
     title: "the kernel reports errors of a disk"
@@ -39,6 +40,7 @@ signatures:
   - id: fs-unsupported
     severity: fatal
     rank: 31
+    role: node
     origin: node
     writers: etcd
     title: "the file system does not support an operation that etcd needs"
@@ -63,6 +65,7 @@ signatures:
   - id: node-memory
     severity: error
     rank: 35
+    role: node
     origin: node
     writers: etcd
     title: "the node is short of memory"
@@ -90,6 +93,7 @@ signatures:
   - id: security-policy
     severity: error
     rank: 32
+    role: node
     origin: node
     writers: etcd
     title: "SELinux or AppArmor denies an access"
@@ -111,6 +115,7 @@ signatures:
   - id: net-dropped
     severity: error
     rank: 48
+    role: network
     origin: node
     writers: etcd
     title: "the node drops or refuses connections"

@@ -39,6 +39,41 @@ impl Severity {
     }
 }
 
+/// What a problem can explain, from the deepest cause to none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    /// The member's own files or process. If it is fatal, it ends etcd whatever the line's log level.
+    Member,
+    /// A wrong cluster id or membership. If a healthy member logs it, its peer is at fault.
+    Identity,
+    /// The supervisor did not start etcd.
+    Start,
+    /// An alarm, the disk or the operating system.
+    Node,
+    /// One wrong certificate matches several of these.
+    Tls,
+    Network,
+    /// A peer has failed, or the quorum is lost.
+    Peer,
+    /// Timeouts and elections, which can end by themselves.
+    Symptom,
+    Slowness,
+    /// A request was refused.
+    Refusal,
+    Harmless,
+}
+
+impl Role {
+    pub fn is_cause(self) -> bool {
+        self < Self::Peer
+    }
+
+    pub fn is_consequence(self) -> bool {
+        matches!(self, Self::Peer | Self::Symptom)
+    }
+}
+
 /// Where the fault lies, which decides whether a new member on the same node would have it too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -210,6 +245,11 @@ pub struct Signature {
     pub severity: Severity,
     /// If several signatures match, the one with the lowest rank is the cause.
     pub rank: u8,
+    #[serde(skip_serializing)]
+    pub role: Role,
+    /// The id of the rule that finds the same problem on a live cluster.
+    #[serde(skip_serializing)]
+    pub rule: Option<String>,
     /// Where the fault lies. It has no default, so that every new signature has to state it.
     pub origin: Origin,
     pub writers: Writers,

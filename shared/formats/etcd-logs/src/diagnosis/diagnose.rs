@@ -14,9 +14,7 @@ use super::finding::{
     has_mostly_waited, signature_finding, unrecognized_exit_finding, unresolved_count,
 };
 use super::notes::notes;
-use super::rank::{
-    can_cause_exit, can_end_without_intervention, is_primary_fault, is_symptom_of, root_cause,
-};
+use super::rank::{can_cause_exit, can_end_without_intervention, is_symptom_of, root_cause};
 use super::state;
 use super::types::{DiagnosedWindow, Finding, LogDiagnosis, Verdict};
 use crate::catalogue::{Catalogue, START_GROUP, Severity, Signature};
@@ -245,7 +243,7 @@ fn choose_cause<'d>(current: &[SignatureHit<'d>], scan: &Scan) -> Option<&'d Sig
     let explains_exit = |problem: &Signature, hit: &Hit| {
         can_cause_exit(problem)
             && is_shortly_before(hit, failure, scan)
-            && (!is_unrecognized_error || (host_blames_etcd && is_primary_fault(problem)))
+            && (!is_unrecognized_error || (host_blames_etcd && problem.role.is_cause()))
     };
     // etcd often fails in an unrelated place after a write error.
     cause_among(&|s, _| matches!(s.id.as_str(), "disk-full" | "disk-ro"))

@@ -4,6 +4,7 @@
 //!
 //! A *clue* summarizes the lines of one host that show one cause. It never changes a verdict.
 
+use crate::catalogue::Role;
 use jiff::{SignedDuration, Timestamp};
 use std::sync::Arc;
 
@@ -20,8 +21,6 @@ const WINDOW: SignedDuration = SignedDuration::from_mins(15);
 const DAY_SECONDS: i64 = 86_400;
 /// Only these can also slow a working member down, or damage its files.
 const HARDWARE: [&str; 4] = ["disk-failing", "disk-ro", "disk-full", "node-memory"];
-/// The ranks of a peer that fails, of a member that does not answer, and of slowness.
-const SYMPTOM_RANKS: std::ops::Range<u8> = 50..70;
 
 pub(super) struct Clue {
     /// The position of its signature.
@@ -235,7 +234,8 @@ pub(super) fn explain(
     let is_down = diagnosis.verdict == Verdict::Damaged
         || (!diagnosis.is_working(scan)
             && (failure.is_some() || scan.run.unmatched_error.is_some()));
-    let is_symptom = known.is_none_or(|it| it.echo || SYMPTOM_RANKS.contains(&it.rank));
+    let is_symptom =
+        known.is_none_or(|it| it.echo || (Role::Peer..=Role::Slowness).contains(&it.role));
     let is_damage = known.is_some_and(Signature::is_about_files);
     for clue in clues {
         let signature = signature_of(clue);

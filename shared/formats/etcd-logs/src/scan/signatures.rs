@@ -5,6 +5,7 @@
 //!
 //! A signature's *texts* are the patterns of its messages. A *failure* is an abnormal exit of the process.
 
+use crate::catalogue::Role;
 use std::borrow::Cow;
 
 use jiff::SignedDuration;
@@ -22,9 +23,6 @@ use crate::format::Record;
 use crate::line::{Format, Level, sanitize};
 use crate::wrapper::{Producer, concerns_start, is_etcd_source, names_etcd, names_other_pod};
 
-/// Of several matching signatures, the one with the lowest `rank` is the cause. A fatal signature with a rank
-/// up to this value always ends etcd, whatever the line's log level.
-const MAX_EXIT_RANK: u8 = 20;
 /// The catalogue's group of signatures about TLS, the network and the operating system.
 const NETWORK_GROUP: char = 'I';
 const MAX_PANICS_PER_RUN: usize = 4;
@@ -110,7 +108,7 @@ impl Scanner<'_> {
                 continue;
             }
             facts.has_problem_that_ends_etcd |=
-                signature.severity == Severity::Fatal && signature.rank <= MAX_EXIT_RANK;
+                signature.severity == Severity::Fatal && signature.role == Role::Member;
             match matches.iter_mut().find(|it| it.signature_index == index) {
                 Some(known) if known.is_generic && !text.is_generic => {
                     (known.text_index, known.is_generic) = (text_index, false);

@@ -2,14 +2,14 @@
 
 //! Turns the signatures (known messages) at the end of a member's log into findings. `etcd_logs` has already
 //! matched the log against its catalogue (docs/development/design/log-signatures.md). Each match is a `LogFinding`,
-//! and becomes a `Finding` of the report. Both have the signature's id, except for `EQUIVALENT_RULES`.
+//! and becomes a `Finding` of the report. Both have the signature's id, unless the signature names a rule.
 
 use etcd_files::FileCheck;
 use etcd_logs::{Finding as LogFinding, MemberState, Origin, Severity as LogSeverity};
 use model::{ProbeErrorKind, ProcessState};
 use planner::Need;
 
-use super::{alarms, certificates, clock, consistency, disk, expiry, identity, load, process};
+use super::{certificates, identity};
 use crate::report::{Finding, Severity};
 use crate::rules::measurement_triggers::SLOW_SIGNATURES;
 use crate::rules::{ClusterView, Family, MemberView, Rule, past_slowness, rank};
@@ -21,34 +21,13 @@ pub(crate) const FAMILY: Family = Family {
     check,
 };
 
-/// Signatures that detect the same problem as a rule, and therefore use the rule's id.
-const EQUIVALENT_RULES: &[(&str, &Rule)] = &[
-    ("tls-expired", &expiry::EXPIRED),
-    ("tls-unknown-ca", &certificates::FOREIGN_CA),
-    ("db-flock", &process::DB_LOCKED),
-    ("oom", &process::OOM),
-    ("nospace", &alarms::NOSPACE),
-    ("cluster-id-mismatch", &identity::CLUSTER_ID_MISMATCH),
-    ("hash-divergence", &consistency::HASH_MISMATCH),
-    ("slow-fsync", &disk::SLOW),
-    ("slow-heartbeat", &load::HEARTBEATS_MISSED),
-    ("slow-apply", &load::SLOW_APPLIES),
-    ("expensive-read", &load::SLOW_APPLIES),
-    ("fd-limit", &load::FILE_DESCRIPTORS),
-    ("clock", &clock::DIFFERS),
-];
-
 /// Logged alarms. They are ignored if the member is healthy or the live alarm list, which is newer, was read.
 const ALARM_SIGNATURES: &[&str] = &["nospace", "alarm-raised", "corrupt-cluster"];
 
 /// Problems that are not fatal, and have ended once the member responds.
 const STARTUP_SIGNATURES: &[&str] = &["db-flock", "publish", "discovery"];
 
-/// The catalogue numbers its signatures with the likeliest cause first, and calls that priority `rank`. From
-/// this number on they are harmless, such as a leftover v2 store.
-const FIRST_HARMLESS_PRIORITY: u8 = 80;
-
-// `Finding::rank` has the opposite order: a member's highest rank is shown as the cause. The offsets only
+// `Finding::rank` has the opposite order to a signature's: a member's highest rank is shown as the cause. The offsets only
 // order these findings among those of other rules.
 const CRASH_RANK: u8 = rank::CAUSE + 24;
 const MAIN_CAUSE_RANK: u8 = rank::CAUSE + 10;
@@ -217,7 +196,7 @@ fn slowness_may_explain(
 }
 
 fn is_harmless(log_finding: &LogFinding) -> bool {
-    signature(log_finding).is_some_and(|it| it.rank >= FIRST_HARMLESS_PRIORITY)
+    signature(log_finding).is_some_and(|it| it.role == etcd_logs::Role::Harmless)
         && log_finding.severity < LogSeverity::Fatal
 }
 
@@ -332,10 +311,10 @@ fn to_finding(member: &MemberView<'_>, log: &LogReading, log_finding: &LogFindin
 /// Returns the rule for the same problem. A logged TLS error gets none if the member's own certificates were
 /// verified, because the error must concern another party's certificate.
 fn equivalent_rule(member: &MemberView<'_>, log_finding: &LogFinding) -> Option<&'static Rule> {
-    let (_, rule) = EQUIVALENT_RULES
-        .iter()
-        .find(|(id, _)| *id == log_finding.id)?;
-    let about_certificates = log_finding.id.starts_with("tls-");
+    let known = signature(log_finding)?;
+    let id = known.rule.as_ref()?;
+    let (_, rule) = crate::rules::catalogue().find(|(_, rule)| rule.id == id)?;
+    let about_certificates = known.role == etcd_logs::Role::Tls;
     if about_certificates && certificates::are_verified(member) {
         return None;
     }
@@ -377,4 +356,19 @@ fn add_catalogue_remedy(
         return super::storage::advise(view, member, finding);
     }
     view.advise_replacement(finding, member)
+}
+
+#[test]
+fn a_signature_names_only_a_rule_that_exists() {
+    let named = etcd_logs::catalogue()
+        .unwrap()
+        .signatures()
+        .iter()
+        .flat_map(|it| &it.rule);
+    for id in named {
+        assert!(
+            crate::rules::catalogue().any(|(_, rule)| rule.id == id),
+            "{id}"
+        );
+    }
 }
