@@ -7,10 +7,12 @@
 
 use base::error::ShownError;
 use cluster::access::api::etcdctl::PodEtcdctl;
+use diagnosis::view::ClusterView;
 use engine::lock::KEY;
 use engine::{Context, Failure};
 use etcd_api::{Endpoint, EtcdClient, EtcdError};
 use model::{Alarm, MemberId};
+use std::time::Duration;
 
 pub struct MaintenanceClient<'a> {
     context: &'a Context,
@@ -77,17 +79,38 @@ impl<'a> MaintenanceClient<'a> {
             .await
     }
 
-    pub async fn move_leader(&self, to: MemberId) -> Result<(), ShownError> {
-        let etcdctl_args = ["move-leader", &to.to_string()];
-        self.send(&etcdctl_args, async |client| client.move_leader(to).await)
-            .await
-    }
-
     /// Disarms the alarm. etcdctl disarms every alarm, so the caller must have ruled out a CORRUPT alarm.
     pub async fn disarm(&self, alarm: Alarm) -> Result<(), ShownError> {
         let request = async |client: &EtcdClient| client.disarm(alarm).await.map(drop);
         self.send(&["alarm", "disarm"], request).await
     }
+}
+
+/// Asks the leader to transfer the leadership. The inner error says why it did not confirm.
+pub async fn transfer_leadership(
+    context: &Context,
+    view: &ClusterView<'_>,
+    to: MemberId,
+) -> Result<Result<(), String>, Failure> {
+    /// etcd abandons a transfer after one election timeout, but the request would keep waiting.
+    const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+    context.check_before_change().await?;
+    let Some(leader) = view.current_leader() else {
+        return Ok(Err("no member is known to lead".to_owned()));
+    };
+    let request = async {
+        let client = MaintenanceClient::connect(context, leader.endpoint())
+            .await
+            .map_err(Failure::into_error)?;
+        let etcdctl_args = ["move-leader", &to.to_string()];
+        client
+            .send(&etcdctl_args, async |client| client.move_leader(to).await)
+            .await
+    };
+    Ok(match tokio::time::timeout(REQUEST_TIMEOUT, request).await {
+        Ok(result) => result.map_err(|error| error.message().to_owned()),
+        Err(_) => Err("the leader did not confirm the transfer".to_owned()),
+    })
 }
 
 /// Checks that etcd accepts a write through a healthy member.

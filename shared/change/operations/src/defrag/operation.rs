@@ -5,11 +5,12 @@
 
 use async_trait::async_trait;
 use base::error::ShownError;
+use cluster::target;
 use diagnosis::blockers::Candidate;
 use diagnosis::view::{ClusterView, MemberView, Target};
 use engine::journal::{Outcome, Run};
 use engine::{
-    Cluster, Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary, target,
+    Cluster, Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary,
 };
 use futures_util::future::join_all;
 use member_manager::view::LockHolder;
@@ -21,7 +22,7 @@ use super::quota::RaiseQuota;
 use super::quota_checks::CheckedChange;
 use super::quota_record::{QuotaRecord, Voter};
 use super::space::MemberDiskSpace;
-use super::steps::{Compact, Defragment, Disarm, MoveLeaderAway, Verify};
+use super::steps::{Compact, Defragment, Disarm, Verify};
 use crate::steps::{ClusterOperation, Lock, MoveLeader, Observe, Snapshot};
 
 pub struct Defrag {
@@ -323,7 +324,7 @@ impl Operation for Defrag {
             // In a quota change, `Defragment` and `RaiseQuota` move the leadership themselves.
             if may_lead && !self.raises_quota() {
                 let from = Some(member.id);
-                steps.push(Box::new(MoveLeaderAway(MoveLeader { from })));
+                steps.push(Box::new(MoveLeader { from }));
             }
             steps.push(Box::new(Defragment(member.clone())));
         }
@@ -392,6 +393,15 @@ impl Operation for Defrag {
 
 #[async_trait(?Send)]
 impl ClusterOperation for Defrag {
+    /// During a NOSPACE alarm, the plan has not compared the members' data, and `observe` never does. A member with
+    /// wrong data must not become the leader.
+    async fn before_transfer(&mut self) -> Result<(), Failure> {
+        if self.view().has_nospace_alarm() && self.observation.hash_revision.is_none() {
+            self.observation = self.context.observe(/* with_hashes */ true).await?;
+        }
+        Ok(())
+    }
+
     fn candidate(&self) -> Candidate<'_> {
         Candidate::new(self.view(), Target::default())
     }

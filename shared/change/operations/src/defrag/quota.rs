@@ -15,7 +15,6 @@ use planner::RefusalId;
 use super::Defrag;
 use super::quota_record::{Change, Voter};
 use super::report::format_size;
-use super::steps::MoveLeaderAway;
 use crate::nodes::ReachedNode;
 use crate::restart::{ApiServerBefore, CrashWatch, wait_for_api_server};
 use crate::steps::{ClusterOperation as _, MoveLeader};
@@ -118,7 +117,7 @@ impl Defrag {
     }
 
     pub(super) async fn move_leader_from(&mut self, id: MemberId) -> Result<(), Failure> {
-        let transfer = MoveLeaderAway(MoveLeader { from: Some(id) });
+        let transfer = MoveLeader { from: Some(id) };
         match transfer.is_done(self) {
             true => Ok(()),
             false => transfer.run(self).await,

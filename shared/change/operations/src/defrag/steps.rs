@@ -17,7 +17,7 @@ use planner::RefusalId;
 use super::Defrag;
 use super::operation::SelectedMember;
 use crate::calls::{MaintenanceClient, test_write};
-use crate::steps::{ClusterOperation as _, MoveLeader};
+use crate::steps::ClusterOperation as _;
 
 /// How long the members may take to agree on a revision at which their hashes can be compared.
 const COMPARE_SECONDS: u32 = 10;
@@ -55,44 +55,6 @@ impl Step<Defrag> for Compact {
         for member in view.voters() {
             let client = MaintenanceClient::connect(&defrag.context, member.endpoint()).await?;
             client.compact(revision).await?;
-        }
-        defrag.observe(/* with_hashes */ false).await
-    }
-}
-
-/// Replaces the `run` of [`MoveLeader`] with one that also works through the etcdctl in the members' pods.
-pub struct MoveLeaderAway(pub MoveLeader);
-
-#[async_trait(?Send)]
-impl Step<Defrag> for MoveLeaderAway {
-    fn id(&self) -> StepId {
-        StepId::MoveLeader
-    }
-
-    fn is_done(&self, defrag: &Defrag) -> bool {
-        self.0.is_done(defrag)
-    }
-
-    fn describe(&self, defrag: &Defrag) -> StepText {
-        self.0.describe(defrag)
-    }
-
-    async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
-        // During a NOSPACE alarm, the plan has not compared the members' data. Get the hashes now,
-        // so that a member with wrong data does not become the leader. `Defrag::observe` never gets them.
-        if defrag.view().has_nospace_alarm() && defrag.view().observation.hash_revision.is_none() {
-            defrag.observation = defrag.context.observe(/* with_hashes */ true).await?;
-        }
-        let view = defrag.view();
-        let leader = self.0.from.and_then(|id| view.member(id));
-        if let (Some(leader), Some(new_leader)) = (leader, self.0.new_leader(defrag)) {
-            let client = MaintenanceClient::connect(&defrag.context, leader.endpoint()).await?;
-            if let Err(error) = client.move_leader(new_leader.id()).await {
-                defrag.context.warn(&format!(
-                    "the leader could not be moved, so requests may wait during its pause: {}",
-                    error.message()
-                ));
-            }
         }
         defrag.observe(/* with_hashes */ false).await
     }

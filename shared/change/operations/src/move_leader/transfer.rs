@@ -17,11 +17,9 @@ use planner::{Refusal, RefusalId};
 use serde::{Deserialize, Serialize};
 
 use super::LeadershipTransfer;
-use crate::calls::MaintenanceClient;
+use crate::calls::transfer_leadership;
 use crate::steps::ClusterOperation as _;
 
-/// etcd abandons a transfer after one election timeout, but the request would keep waiting.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long to poll until the members report the successor as their leader.
 const CONFIRMATION_SECONDS: u32 = 15;
 /// How long a voter may take to follow the new leader. Its clients cannot use it meanwhile.
@@ -82,7 +80,13 @@ impl Step<LeadershipTransfer> for TransferStep {
             false => {
                 save_transfer_record(operation)?;
                 operation.has_requested = true;
-                request_transfer(operation, self.to).await?.err()
+                let error = transfer_leadership(&operation.context, &operation.view(), self.to)
+                    .await?
+                    .err();
+                if let Some(denied) = error.as_ref().filter(|it| it.contains("permission denied")) {
+                    return engine::refuse(Refusal::not_permitted(denied));
+                }
+                error
             }
         };
         let name = operation.successor_name();
@@ -156,10 +160,12 @@ impl TransferStep {
                 blocker.sentence
             )));
         }
-        Ok(Some(match request_transfer(operation, previous).await? {
-            Ok(()) => format!("{problem}, so the leadership was moved back"),
-            Err(error) => format!("{problem}, and moving the leadership back failed: {error}"),
-        }))
+        Ok(Some(
+            match transfer_leadership(&operation.context, &view, previous).await? {
+                Ok(()) => format!("{problem}, so the leadership was moved back"),
+                Err(error) => format!("{problem}, and moving the leadership back failed: {error}"),
+            },
+        ))
     }
 }
 
@@ -208,24 +214,4 @@ fn save_transfer_record(operation: &mut LeadershipTransfer) -> Result<(), Failur
         .save_json(TransferRecord::FILE, &record)?;
     operation.record = Some(record);
     Ok(())
-}
-
-/// Asks the leader to transfer the leadership. The inner error says why it did not confirm.
-async fn request_transfer(
-    operation: &LeadershipTransfer,
-    to: MemberId,
-) -> Result<Result<(), String>, Failure> {
-    let (context, view) = (&operation.context, operation.view());
-    let leader = view.current_leader();
-    let leader = leader.ok_or_else(|| context.no_survivor_error())?;
-    context.check_before_change().await?;
-    let client = MaintenanceClient::connect(context, leader.endpoint()).await?;
-    match tokio::time::timeout(REQUEST_TIMEOUT, client.move_leader(to)).await {
-        Ok(Ok(())) => Ok(Ok(())),
-        Ok(Err(error)) if error.message().contains("permission denied") => {
-            engine::refuse(Refusal::not_permitted(error.message()))
-        }
-        Ok(Err(error)) => Ok(Err(error.message().to_owned())),
-        Err(_) => Ok(Err("the leader did not confirm the transfer".to_owned())),
-    }
 }

@@ -54,6 +54,11 @@ pub(crate) trait ClusterOperation: Operation {
         Ok(())
     }
 
+    /// Called just before the leadership is moved away from the target.
+    async fn before_transfer(&mut self) -> Result<(), Failure> {
+        Ok(())
+    }
+
     async fn observe_uncached(&mut self, with_hashes: bool) -> Result<(), Failure> {
         if let Some(node) = &self.context().node {
             node.clear_cache();

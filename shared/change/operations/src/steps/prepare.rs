@@ -7,7 +7,6 @@ use std::rc::Rc;
 
 use async_trait::async_trait;
 use diagnosis::view::MemberView;
-use engine::journal::Event;
 use engine::lock::KEY;
 use engine::{Failure, Step, StepId, StepText};
 use jiff::{SignedDuration, Timestamp};
@@ -135,22 +134,16 @@ impl<O: ClusterOperation> Step<O> for MoveLeader {
     }
 
     async fn run(&self, operation: &mut O) -> Result<(), Failure> {
+        operation.before_transfer().await?;
         let (context, view) = (operation.context(), operation.candidate().view);
-        let leader = self
-            .from
-            .and_then(|id| view.member(id)?.observed.endpoint.as_ref());
-        let Some((leader, new_leader)) = leader.zip(self.new_leader(operation)) else {
-            return Ok(());
-        };
-        context.check_before_change().await?;
-        let transfer = async {
-            let client = context.cluster.client(leader).await?;
-            client.move_leader(new_leader.id()).await
-        };
-        // The transfer only serves to avoid an election, so its failure does not stop the operation.
-        if let Err(error) = transfer.await {
+        // The transfer only serves to avoid a pause, so its failure does not stop the operation.
+        if !self.is_done(operation)
+            && let Some(new_leader) = self.new_leader(operation)
+            && let Err(error) =
+                crate::calls::transfer_leadership(context, &view, new_leader.id()).await?
+        {
             context.warn(&format!(
-                "the leader could not be moved, so the other members will elect a leader: {error}"
+                "the leader could not be moved, so requests may wait for a few seconds: {error}"
             ));
         }
         operation.observe(/* with_hashes */ false).await
