@@ -209,5 +209,5 @@ fn the_journal_of_a_resumed_stop_is_read() {
     let run = load_runs(&fixture("../format-stop")).unwrap().remove(0);
     assert_eq!((run.operation, &*run.named), (Kind::Stop, "n3"));
     assert_eq!(run.outcome, Some(Outcome::Stopped));
-    parse_whole::<planner::Operation>(r#"{"operation":"stop","member":"n3"}"#);
+    parse_whole::<planner::Task>(r#"{"operation":"stop","member":"n3"}"#);
 }

@@ -17,7 +17,7 @@ use cli::system::shutdown_signal;
 use cluster::access::args::DockerHostArg;
 use docker_client::Engine;
 use engine::run::execute;
-use engine::{Operation, Plan, output};
+use engine::{Operation, Preview, output};
 use operations::recover::{Choices, Recovery};
 use operations::replace::Replacement;
 
@@ -140,7 +140,7 @@ async fn run_operation(
     setup: &RehearsalSetup,
     operation: &mut impl Operation,
 ) -> Result<engine::Report, u8> {
-    let plan = Plan::for_operation(operation);
+    let plan = Preview::for_operation(operation);
     if setup.output == Format::Text {
         output::print_plan(setup.printer, &plan);
     }

@@ -27,7 +27,7 @@ use engine::presenter::Presenter;
 use engine::{Environment, Options, Report, command};
 use operations::repair::{Performed, perform};
 use planner::repair::{After, Answers, Move, Outcome, RepairProgress, Session, Work};
-use planner::{Operation, Plan, StepKind};
+use planner::{Plan, StepKind, Task};
 
 use self::answers::for_recovery;
 use self::question::Question;
@@ -260,7 +260,7 @@ impl Repair {
             return Ok(flags);
         }
         for step in self.session.all_steps(plan) {
-            if let Some((Operation::Replace { .. }, needed)) = step.operation() {
+            if let Some((Task::Replace { .. }, needed)) = step.operation() {
                 add_new(&mut own, needed.iter().filter(|flag| is_ssh(flag)).cloned());
             }
         }
@@ -323,7 +323,7 @@ impl Repair {
     async fn confirm(
         &mut self,
         assessment: &Assessment,
-        operations: Vec<Operation>,
+        operations: Vec<Task>,
     ) -> Result<bool, ShownError> {
         let printer = self.environment.printer;
         let unchanged = match self.has_changed_nothing() {
@@ -335,7 +335,7 @@ impl Repair {
             printer.warning(CLUSTER_API_WARNING);
         }
         // A comparison changes nothing, and what follows from it is confirmed separately.
-        let only_reads = operations == [Operation::CompareFiles];
+        let only_reads = operations == [Task::CompareFiles];
         let overridden = self.show_doubts(assessment, &operations);
         self.session.progress.confirmed = operations;
         let is_confirmed = self.session.progress.yes
@@ -365,7 +365,7 @@ impl Repair {
         let mut own = self.answered_environment();
         own.options.choices.repair = Some(self.session.progress.clone());
         let run = match work {
-            Work::Planned(Operation::Resume { run }) => load_runs(&own.options.runs_dir)?
+            Work::Planned(Task::Resume { run }) => load_runs(&own.options.runs_dir)?
                 .into_iter()
                 .find(|it| it.run == *run),
             _ => None,

@@ -7,7 +7,7 @@ use cli::system::may_prompt;
 use diagnosis::report::{Assessment, Verdict};
 use engine::output::Format;
 use engine::{Environment, Options, Scope, command};
-use planner::{Operation, Refusal, RefusalId};
+use planner::{Refusal, RefusalId, Task};
 
 use super::Repair;
 use super::screen::Ending;
@@ -111,7 +111,7 @@ impl Repair {
     pub(super) fn show_doubts(
         &self,
         assessment: &Assessment,
-        operations: &[Operation],
+        operations: &[Task],
     ) -> Option<RefusalId> {
         if self.presenter.yes {
             return None;
@@ -122,7 +122,7 @@ impl Repair {
         }
         let refusal = scope
             .lock_refusal()
-            .filter(|_| operations.contains(&Operation::Defrag))?;
+            .filter(|_| operations.contains(&Task::Defrag))?;
         printer.warning(&refusal.sentence);
         Some(refusal.id)
     }

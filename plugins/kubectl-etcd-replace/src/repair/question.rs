@@ -9,7 +9,7 @@ use engine::interrupt::cancel_on_interrupt;
 use operations::{data_choice, recover};
 use planner::repair::{Answers, OVERRIDES, Work, step_after, work_of};
 use planner::{
-    Choice, Command, KeptData, Need, Operation, Plan, Refusal, RefusalId, Step, StepKind,
+    Choice, Command, KeptData, Need, Plan, PlanEntry, Refusal, RefusalId, StepKind, Task,
 };
 
 use super::answers::for_recovery;
@@ -44,7 +44,7 @@ impl Repair {
         if self.session.refusals.is_empty() {
             // The first join finds the same fault, and knows what the recovery would lose.
             let mut plan = assessment.plan.clone();
-            let is_fault = |step: &Step| step.findings == [RefusalId::LogDiffers.as_str()];
+            let is_fault = |step: &PlanEntry| step.findings == [RefusalId::LogDiffers.as_str()];
             let has_faulty_log = plan.steps.first().is_some_and(is_fault);
             if has_faulty_log {
                 plan.steps.remove(0);
@@ -195,7 +195,7 @@ impl Repair {
         let mut names = Vec::new();
         if open(&self.session.refusals).any(|it| it.id == RefusalId::LogDiffers) {
             for step in self.session.all_steps(&assessment.plan) {
-                if let Some((Operation::Replace { member, .. }, _)) = step.operation() {
+                if let Some((Task::Replace { member, .. }, _)) = step.operation() {
                     add_new(&mut names, step.members.iter().chain([member]).cloned());
                 }
             }
@@ -213,7 +213,7 @@ impl Repair {
         has_faulty_log: bool,
     ) -> Result<(), ShownError> {
         for (position, step) in plan.steps.clone().iter().enumerate() {
-            if has_faulty_log && !matches!(step.operation(), Some((Operation::Replace { .. }, _))) {
+            if has_faulty_log && !matches!(step.operation(), Some((Task::Replace { .. }, _))) {
                 continue;
             }
             if step.kind == StepKind::Automatic && !has_faulty_log {
@@ -222,17 +222,15 @@ impl Repair {
             if step.remedy.all_commands().all(Command::is_read_only) {
                 continue;
             }
-            let is_about_data = expects_loss(step)
-                || matches!(step.operation(), Some((Operation::CompareFiles, _)));
+            let is_about_data =
+                expects_loss(step) || matches!(step.operation(), Some((Task::CompareFiles, _)));
             if !is_about_data && rejoined_by(step).is_none() && !has_faulty_log {
                 break;
             }
             let own_flags = &self.environment.options.access_flags[..];
-            let (operation, flags) = step
-                .operation()
-                .unwrap_or((&Operation::CompareFiles, own_flags));
+            let (operation, flags) = step.operation().unwrap_or((&Task::CompareFiles, own_flags));
             let member = match operation {
-                Operation::Replace { member, .. } => Some(member.as_str()),
+                Task::Replace { member, .. } => Some(member.as_str()),
                 _ => None,
             };
             let mut refusals = self.refusals_of(member, flags, is_about_data).await?;
@@ -308,8 +306,8 @@ impl Repair {
             return Ok(());
         };
         let member = match operation {
-            Operation::Replace { member, .. } => Some(member.as_str()),
-            Operation::CompareFiles => None,
+            Task::Replace { member, .. } => Some(member.as_str()),
+            Task::CompareFiles => None,
             _ => return Ok(()),
         };
         let refusals = self
@@ -327,7 +325,7 @@ impl Repair {
     }
 
     /// Opens each replacement that is still to come, to learn what it will ask.
-    async fn look_ahead(&self, question: &Step, plan: &Plan) -> Result<Outlook, ShownError> {
+    async fn look_ahead(&self, question: &PlanEntry, plan: &Plan) -> Result<Outlook, ShownError> {
         let mut outlook = Outlook::default();
         let is_about_data = question
             .remedy
@@ -335,7 +333,7 @@ impl Repair {
             .iter()
             .any(|it| matches!(work_of(it), Some((Work::Keep(_), _))));
         for step in self.session.all_steps(plan) {
-            let Some((Operation::Replace { member, .. }, flags)) = step.operation() else {
+            let Some((Task::Replace { member, .. }, flags)) = step.operation() else {
                 continue;
             };
             let replaces_it = |choice: &Choice| matches!(work_of(choice), Some((Work::Keep(KeptData::Cluster { replaced, .. }), _)) if replaced == *member);
@@ -468,14 +466,14 @@ fn open(refusals: &[Refusal]) -> impl Iterator<Item = &Refusal> {
     refusals.iter().filter(|it| !it.overridden)
 }
 
-fn expects_loss(step: &Step) -> bool {
+fn expects_loss(step: &PlanEntry) -> bool {
     step.remedy.need == Need::DataChoice || step.remedy.choices.iter().any(|it| it.loses.is_some())
 }
 
 /// The member that the step offers to add again.
-pub(super) fn rejoined_by(step: &Step) -> Option<String> {
+pub(super) fn rejoined_by(step: &PlanEntry) -> Option<String> {
     match step.operation()? {
-        (Operation::Replace { member, .. }, _) if !step.remedy.choices.is_empty() => {
+        (Task::Replace { member, .. }, _) if !step.remedy.choices.is_empty() => {
             Some(member.clone())
         }
         _ => None,

@@ -13,7 +13,7 @@ use planner::{Refusal, RefusalId};
 use crate::interrupt::read_line;
 use crate::output::{self, Format};
 use crate::run::{self, Halt};
-use crate::{Context, Failure, Operation, Plan, Report, changes, exit};
+use crate::{Context, Failure, Operation, Preview, Report, changes, exit};
 
 /// The flags that decide how far [`start`] goes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -32,7 +32,7 @@ pub enum Continuation {
 
 /// Shows the plan, asks for confirmation and runs the operation. A plan without steps succeeds at once.
 pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, ShownError> {
-    let (context, mut plan) = (operation.context(), Plan::for_operation(operation));
+    let (context, mut plan) = (operation.context(), Preview::for_operation(operation));
     let (run, printer) = (context.run(), context.printer);
     if let Some(since) = run.begun_at.map(human_time) {
         printer.note(&format!(
@@ -97,7 +97,7 @@ pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, Sh
     if plan.steps.is_empty() {
         return Ok(exit::DONE);
     }
-    let Plan { summary, .. } = &plan;
+    let Preview { summary, .. } = &plan;
     if mode.dry_run {
         let command = match run.operation {
             // The user may have typed the `plan` command, which has no `--dry-run` to drop.
@@ -121,7 +121,7 @@ pub async fn start<O: Operation>(operation: &mut O, mode: Mode) -> Result<u8, Sh
 
 /// Continues an unfinished run, which the user has already confirmed.
 pub async fn resume<O: Operation>(operation: &mut O) -> Result<u8, ShownError> {
-    match report_refusals(operation, &Plan::for_operation(operation)) {
+    match report_refusals(operation, &Preview::for_operation(operation)) {
         true => Ok(exit::REFUSED),
         false => execute(operation, Format::Text).await,
     }
@@ -180,7 +180,7 @@ pub async fn roll_back<O: Operation>(operation: &mut O, yes: bool) -> Result<u8,
 }
 
 /// Prints the plan's refusals, and returns whether any of them blocks the operation.
-fn report_refusals(operation: &impl Operation, plan: &Plan) -> bool {
+fn report_refusals(operation: &impl Operation, plan: &Preview) -> bool {
     let context = operation.context();
     output::print_refusals(context.printer, &context.options, &plan.summary.refusals);
     if plan.is_refused() && !advises_abandoning(context, &plan.summary.refusals) {

@@ -35,7 +35,7 @@ pub use failure::{Failure, refuse};
 pub use journal::{self, Choices, Kind, StepId};
 pub use operation::{Operation, Step, StepText, Steps};
 pub use options::Options;
-pub use plan::{Plan, PlannedStep, Summary, Table};
+pub use plan::{PlannedStep, Preview, Summary, Table};
 pub use poll::poll;
 pub use report::Report;
 pub use scope::{Scope, no_lock_refusal};

@@ -11,7 +11,7 @@ use cli::output::{Printer, Style};
 use planner::Refusal;
 use serde::Serialize;
 
-use crate::{Options, Plan, Report, Table};
+use crate::{Options, Preview, Report, Table};
 use journal::Outcome;
 
 /// The values of `-o`.
@@ -59,7 +59,7 @@ pub fn print_refusals(printer: Printer, options: &Options, refusals: &[Refusal])
 }
 
 /// Prints the summary and the numbered steps as text. An empty title suppresses the plan.
-pub fn print_plan(printer: Printer, plan: &Plan) {
+pub fn print_plan(printer: Printer, plan: &Preview) {
     let summary = &plan.summary;
     if summary.title.is_empty() {
         return;

@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::{Kind, Operation, Scope, StepId, StepText};
 
 #[derive(Debug, Serialize)]
-pub struct Plan {
+pub struct Preview {
     pub operation: Kind,
     #[serde(flatten)]
     pub summary: Summary,
@@ -66,7 +66,7 @@ pub struct PlannedStep {
     pub commands: Vec<String>,
 }
 
-impl Plan {
+impl Preview {
     /// Builds the plan from the operation's latest observation, including steps that are done.
     pub fn for_operation<O: Operation>(operation: &O) -> Self {
         let mut is_reversible = true;

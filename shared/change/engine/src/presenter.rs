@@ -9,7 +9,7 @@ use base::wrap::TextWidth;
 use cli::output::Printer;
 
 use crate::output::{self, Format};
-use crate::{Plan, Report, command};
+use crate::{Preview, Report, command};
 
 /// The facts of a report that change no decision. The journal and `-o json` have them, and `-v` prints them.
 const DETAILS: [&str; 3] = ["id", "revision", "cluster"];
@@ -56,7 +56,7 @@ impl Presenter {
     }
 
     /// Shows what the user must know before an operation, and returns whether it may run.
-    pub async fn review(self, plan: &Plan, consent: Consent) -> Result<bool, ShownError> {
+    pub async fn review(self, plan: &Preview, consent: Consent) -> Result<bool, ShownError> {
         let summary = &plan.summary;
         if consent == Consent::Needed {
             self.paragraph(&format!("Next: {}", summary.title));
@@ -84,7 +84,7 @@ impl Presenter {
         .await
     }
 
-    pub fn show_losses(self, plan: &Plan) {
+    pub fn show_losses(self, plan: &Preview) {
         for difference in &plan.summary.differences {
             self.say(&difference.loss_lines().join("\n"));
         }

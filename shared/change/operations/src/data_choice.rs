@@ -4,7 +4,7 @@
 
 use base::error::ShownError;
 use engine::{Environment, Operation as _};
-use planner::{Choice, Command, Operation, Refusal, RefusalId};
+use planner::{Choice, Command, Refusal, RefusalId, Task};
 
 use crate::member::refusals::data_choices;
 use crate::recover::{Choices, Recovery};
@@ -27,7 +27,7 @@ pub async fn prepare(
             .flat_map(|refusal| &refusal.commands)
             .find_map(Command::operation)
         {
-            Some(Operation::Replace { member, .. }) => {
+            Some(Task::Replace { member, .. }) => {
                 Box::pin(prepare(environment, Some(member), flags)).await
             }
             _ => Ok(refusals),

@@ -7,9 +7,9 @@ use engine::command::{self, Halted};
 use engine::interrupt::cancel_on_interrupt;
 use engine::journal::Run;
 use engine::presenter::{Consent, Presenter};
-use engine::{Environment, Plan, Report};
+use engine::{Environment, Preview, Report};
 use planner::repair::{DATA_QUESTIONS, Work};
-use planner::{KeptData, Operation, Refusal, RefusalId};
+use planner::{KeptData, Refusal, Task};
 
 use crate::data_choice;
 use crate::defrag::Defrag;
@@ -47,7 +47,7 @@ pub async fn perform(
         environment.options.aside_dir = None;
     }
     match work {
-        Work::Planned(Operation::Resume { run: name }) => {
+        Work::Planned(Task::Resume { run: name }) => {
             let name = run.map_or(name.as_str(), Run::resume_name);
             let unfinished = Unfinished {
                 name,
@@ -60,17 +60,17 @@ pub async fn perform(
             };
             Box::pin(unfinished.reopen(environment, Continuation::Resume, driver)).await
         }
-        Work::Planned(Operation::Restart { members }) => {
+        Work::Planned(Task::Restart { members }) => {
             driver
                 .drive(Box::pin(Restart::open(environment, members)))
                 .await
         }
-        Work::Planned(Operation::Stop { member }) => {
+        Work::Planned(Task::Stop { member }) => {
             driver
                 .drive(Box::pin(Stop::open(environment, member)))
                 .await
         }
-        Work::Planned(Operation::Replace {
+        Work::Planned(Task::Replace {
             member,
             also_remove,
         }) => {
@@ -103,20 +103,18 @@ pub async fn perform(
                 .drive(Box::pin(Recovery::open(environment, choices)))
                 .await
         }
-        Work::Planned(Operation::Remove { member }) => {
-            driver.remove(environment, member, &[]).await
-        }
+        Work::Planned(Task::Remove { member }) => driver.remove(environment, member, &[]).await,
         Work::RemoveDestroyed(member) => {
             driver
                 .remove(environment, member, std::slice::from_ref(member))
                 .await
         }
-        Work::Planned(Operation::Defrag) => {
+        Work::Planned(Task::Defrag) => {
             driver
                 .drive(Box::pin(Defrag::open(environment, None, None)))
                 .await
         }
-        Work::Planned(Operation::CompareFiles) => {
+        Work::Planned(Task::CompareFiles) => {
             Box::pin(recover(environment, recovery, presenter)).await
         }
         Work::Keep(KeptData::Member {
@@ -147,7 +145,7 @@ async fn recover(
 ) -> Result<Performed, ShownError> {
     let mut recovery =
         cancel_on_interrupt(Recovery::open(environment.clone(), choices.clone())).await?;
-    if recovery.reason_to_ask().is_some() || Plan::for_operation(&recovery).is_refused() {
+    if recovery.reason_to_ask().is_some() || Preview::for_operation(&recovery).is_refused() {
         let refusals = Box::pin(data_choice::of_recovery(recovery, &choices));
         return Ok(Performed::Refused(cancel_on_interrupt(refusals).await?));
     }
@@ -190,7 +188,7 @@ impl Reviewed {
             return Ok(performed);
         };
         for command in refusals.iter().flat_map(|it| &it.commands) {
-            if let Some(Operation::Replace { also_remove, .. }) = command.operation()
+            if let Some(Task::Replace { also_remove, .. }) = command.operation()
                 && !also_remove.is_empty()
             {
                 environment
@@ -234,7 +232,7 @@ impl Reviewed {
         self,
         operation: &mut impl engine::Operation,
     ) -> Result<Performed, ShownError> {
-        let plan = Plan::for_operation(operation);
+        let plan = Preview::for_operation(operation);
         if plan.is_refused() {
             self.presenter.show_losses(&plan);
             return Ok(Performed::Refused(plan.summary.refusals));

@@ -15,7 +15,7 @@ use model::{
     ProcessState, Via, kubectl_with, translate_flags,
 };
 use planner::script::{bash, chain_if_any};
-use planner::{Command, Operation};
+use planner::{Command, Task};
 
 use crate::procedures::static_pod::static_pod_stop_script;
 
@@ -54,7 +54,7 @@ impl Commands<'_> {
     }
 
     pub fn defrag_command(&self) -> Command {
-        Command::run(Operation::Defrag, &self.0.access.flags)
+        Command::run(Task::Defrag, &self.0.access.flags)
     }
 
     pub fn repair_command(&self) -> String {
@@ -277,7 +277,7 @@ impl Commands<'_> {
 
     pub(crate) fn resume_command(&self, run: &str) -> Command {
         let run = run.to_owned();
-        Command::run(Operation::Resume { run }, &self.0.access.flags)
+        Command::run(Task::Resume { run }, &self.0.access.flags)
     }
 
     /// Returns `None` for a pod without a known manifest, which the kubelet would start again.
@@ -381,9 +381,8 @@ impl Commands<'_> {
             // A pod that was found through the Kubernetes API.
             Some(process) => {
                 let (namespace, pod) = split_pod_name(&process.name);
-                // OpenShift's containers set the certificates and all endpoints in their environment,
-                // but only this endpoint is wanted.
-                let etcdctl = if self.0.distribution() == Some(Distribution::OpenShift) {
+                // Only this endpoint is wanted.
+                let etcdctl = if self.0.owner(Distribution::presets_etcdctl) {
                     "env -u ETCDCTL_ENDPOINTS etcdctl --endpoints=https://localhost:2379 "
                         .to_owned()
                 } else {

@@ -115,7 +115,7 @@ impl ClusterView<'_> {
 
     /// Whether k3s could exit during the member's defragmentation on a slow disk.
     pub fn defrag_may_stop_k3s(&self, member: &MemberView<'_>) -> bool {
-        self.observation.distribution() == Some(Distribution::K3s)
+        self.observation.owner(Distribution::exits_without_lease)
             && member.bytes_in_use() / SLOW_BYTES_PER_SECOND >= LEASE_SECONDS
     }
 

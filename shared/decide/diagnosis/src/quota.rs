@@ -317,12 +317,10 @@ impl ClusterView<'_> {
     /// Returns the distribution if it regenerates etcd's settings, which would undo an edit.
     fn settings_owner(&self) -> Option<Distribution> {
         let mut processes = self.voters().filter_map(|it| it.observed.process.as_ref());
-        self.observation.distribution().filter(|it| match it {
-            Distribution::Kubeadm | Distribution::Etcdadm | Distribution::Rke1 => false,
-            // With Docker, kubespray's service creates the container anew at each start.
-            Distribution::Kubespray => processes.any(|it| it.kind == ProcessKind::DockerContainer),
-            _ => true,
-        })
+        let is_container = processes.any(|it| it.kind == ProcessKind::DockerContainer);
+        self.observation
+            .distribution()
+            .filter(|it| !it.keeps_edited_settings() || (is_container && it.recreates_containers()))
     }
 
     fn manual_quota_instructions(&self, bytes: u64) -> String {
@@ -371,32 +369,5 @@ impl ClusterView<'_> {
         let name = unverifiable.label();
         let why = format!("{name} reports no quota, so a change could not be verified");
         Some(self.cannot_raise_quota(bytes, &why))
-    }
-
-    /// Says what would undo the new quota, and how to prevent that.
-    pub fn quota_persistence_note(&self, bytes: u64) -> String {
-        let (undoer, setting) = match self.observation.distribution() {
-            Some(Distribution::Kubeadm) => (
-                "An upgrade with kubeadm",
-                format!(
-                    "set `{FLAG}` to \"{bytes}\" in `etcd.local.extraArgs` of the ConfigMap kube-system/kubeadm-config"
-                ),
-            ),
-            Some(Distribution::Kubespray) => (
-                "The next run of kubespray",
-                format!("set `etcd_quota_backend_bytes: \"{bytes}\"` in the inventory"),
-            ),
-            Some(Distribution::Rke1) => (
-                "The next run of rke",
-                format!("set `services.etcd.extra_args.{FLAG}: {bytes}` in cluster.yml"),
-            ),
-            _ => (
-                "An upgrade or a new installation",
-                format!(
-                    "set `{FLAG}` to {bytes} in the configuration from which the nodes are installed"
-                ),
-            ),
-        };
-        format!("{undoer} can undo the new quota. To make it permanent, {setting}.")
     }
 }

@@ -4,8 +4,8 @@
 
 use model::{Distribution, ProcessKind, ProcessState, RunState};
 use planner::{
-    Activity, Command, Doubt, Effect, Hazard, Member, MemberIndex, Need, OpenRun, Operation,
-    Quorum, Refusal, Remedy, Situation, StepKind, precautions_for_repair,
+    Activity, Command, Doubt, Effect, Hazard, Member, MemberIndex, Need, OpenRun, Quorum, Refusal,
+    Remedy, Situation, StepKind, Task, precautions_for_repair,
 };
 
 use crate::view::{ClusterView, MemberView};
@@ -120,14 +120,14 @@ impl ClusterView<'_> {
         });
         let is_manageable = (process.is_plain_container())
             || process.has_kubeadm_manifest()
-            || (distribution == Some(Distribution::StatefulSet) && process.node.is_some())
+            || (distribution.is_some_and(Distribution::restarts_pods_in_place)
+                && process.node.is_some())
             || (self.is_plain_service(member)
                 && (is_unit_understood || member.start_break().is_some()))
             || (distribution.is_some_and(Distribution::has_rancher_server)
                 && member.is_seen_on_node());
         let members = vec![member.cli_name()];
-        is_manageable
-            .then(|| Command::run(Operation::Restart { members }, &self.node_access(member)))
+        is_manageable.then(|| Command::run(Task::Restart { members }, &self.node_access(member)))
     }
 
     /// Whether a stop would only remove the evidence of why the member does not start. Its supervisor may not
@@ -146,7 +146,7 @@ impl ClusterView<'_> {
             && self.restart_command(member).is_some()
             && self.stop_refusal(member).is_none()
         {
-            let stop = Operation::Stop {
+            let stop = Task::Stop {
                 member: member.cli_name(),
             };
             return Some(Command::run(stop, &self.node_access(member)));

@@ -26,67 +26,75 @@ pub enum Distribution {
     StatefulSet,
 }
 
-// Each property lists every distribution, so that a new one inherits none by accident.
-#[allow(clippy::use_self)]
+/// Each property lists every distribution, so that a new one does not compile until someone has decided.
+macro_rules! properties {
+    ($($(#[$doc:meta])* $name:ident: $($yes:ident)+, not: $($no:ident)+;)*) => {$(
+        $(#[$doc])*
+        pub fn $name(self) -> bool {
+            match self {
+                $(Self::$yes)|+ => true,
+                $(Self::$no)|+ => false,
+            }
+        }
+    )*};
+}
+
 impl Distribution {
-    /// Whether a server without data adds itself to the cluster, as a learner and under a new name.
-    pub fn joins_automatically(self) -> bool {
-        use Distribution::*;
-        match self {
-            Rke2 | K3s => true,
-            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => {
-                false
-            }
-            Operator | StatefulSet => false,
-        }
-    }
-
-    /// Whether Rancher's server program runs etcd. It outlives its etcd, and has all settings on the node.
-    pub fn has_rancher_server(self) -> bool {
-        use Distribution::*;
-        match self {
-            Rke2 | K3s => true,
-            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => {
-                false
-            }
-            Operator | StatefulSet => false,
-        }
-    }
-
-    /// Whether a start issues certificates that are due, or that lack the node's address.
-    pub fn renews_certificates_at_start(self) -> bool {
-        use Distribution::*;
-        match self {
-            Rke2 | K3s => true,
-            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => {
-                false
-            }
-            Operator | StatefulSet => false,
-        }
-    }
-
-    /// Whether it sets the API server's `--etcd-servers` itself.
-    pub fn sets_etcd_servers(self) -> bool {
-        use Distribution::*;
-        match self {
-            Rke2 | K3s => true,
-            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => {
-                false
-            }
-            Operator | StatefulSet => false,
-        }
-    }
-
-    /// Whether a server must write keys to start, which it cannot do during an alarm.
-    pub fn writes_to_start(self) -> bool {
-        use Distribution::*;
-        match self {
-            Rke2 | K3s => true,
-            Kubeadm | Kubespray | Rke1 | K0s | Canonical | Etcdadm | OpenShift | Kops | Talos => {
-                false
-            }
-            Operator | StatefulSet => false,
-        }
+    properties! {
+        /// Whether a server without data adds itself to the cluster, as a learner and under a new name.
+        joins_automatically: Rke2 K3s,
+            not: Kubeadm Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+        /// Whether Rancher's server program runs etcd. It outlives its etcd, and has all settings on the node.
+        has_rancher_server: Rke2 K3s,
+            not: Kubeadm Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+        /// Whether a start issues certificates that are due, or that lack the node's address.
+        renews_certificates_at_start: Rke2 K3s,
+            not: Kubeadm Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+        /// Whether it sets the API server's `--etcd-servers` itself.
+        sets_etcd_servers: Rke2 K3s,
+            not: Kubeadm Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+        /// Whether a server must write keys to start, which it cannot do during an alarm.
+        writes_to_start: Rke2 K3s,
+            not: Kubeadm Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+        /// Whether a server exits if etcd pauses for longer than its lease lasts.
+        exits_without_lease: K3s,
+            not: Kubeadm Kubespray Rke1 Rke2 K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+        /// Whether the kubelet of a static pod is a child of the server, and has no unit.
+        starts_kubelet_in_server: Rke2,
+            not: Kubeadm Kubespray Rke1 K3s K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+        /// Whether a new machine runs `kubeadm join`.
+        joins_with_kubeadm: Kubeadm,
+            not: Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+        /// Whether the nodes have kubeadm's manifests, certificates and kubeconfigs.
+        has_kubeadm_files: Kubeadm,
+            not: Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+        /// Whether a file called etcd.yaml among the static pods must define etcd.
+        has_one_etcd_manifest: Kubeadm Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Talos Operator StatefulSet,
+            not: Kops;
+        /// Whether the settings of a node lack the members that joined after it.
+        omits_later_peers: Kubeadm Rke2 K3s,
+            not: Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+        /// Whether its systemd unit runs etcd itself.
+        runs_etcd_as_unit: Etcdadm Kubespray,
+            not: Kubeadm Rke1 Rke2 K3s K0s Canonical OpenShift Kops Talos Operator StatefulSet;
+        /// Whether the plugins stop and start a member through its pod's object.
+        restarts_pods_in_place: StatefulSet,
+            not: Kubeadm Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Kops Talos Operator;
+        /// Whether a kubeconfig leads neither to a pod of etcd nor to its certificates.
+        hides_etcd_from_api: K3s Talos,
+            not: Kubeadm Kubespray Rke1 Rke2 K0s Canonical Etcdadm OpenShift Kops Operator StatefulSet;
+        /// Whether its nodes accept ssh logins and helper pods.
+        has_shell: Kubeadm Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Kops Operator StatefulSet,
+            not: Talos;
+        /// Whether etcd's container has the certificates and all endpoints in its environment.
+        presets_etcdctl: OpenShift,
+            not: Kubeadm Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm Kops Talos Operator StatefulSet;
+        /// Whether an edit of etcd's settings outlasts a restart.
+        keeps_edited_settings: Kubeadm Etcdadm Rke1 Kubespray,
+            not: Rke2 K3s K0s Canonical OpenShift Kops Talos Operator StatefulSet;
+        /// Whether a service creates a Docker container anew at each start.
+        recreates_containers: Kubespray,
+            not: Kubeadm Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
     }
 
     /// Whether two member names can belong to one node. RKE2 and k3s name a member after its node,

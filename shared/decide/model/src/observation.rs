@@ -185,6 +185,11 @@ impl Observation {
         self.access.distribution.or_else(from_api)
     }
 
+    /// Whether a distribution manages etcd, and has the property.
+    pub fn owner(&self, property: fn(Distribution) -> bool) -> bool {
+        self.distribution().is_some_and(property)
+    }
+
     /// Labels each member that has not joined with the name in its settings, which people know better than its URL.
     pub fn name_unstarted_members(&mut self) {
         let mut taken = Vec::from_iter(self.members.iter().map(|it| it.label.clone()));

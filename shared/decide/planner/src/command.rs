@@ -8,7 +8,7 @@ use base::plugin::Plugin;
 use base::shell::quote;
 use serde::{Deserialize, Serialize};
 
-use crate::{Operation, RefusalId};
+use crate::{RefusalId, Task};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
@@ -18,7 +18,7 @@ pub enum Action {
     Read,
     /// Runs an operation, which checks the cluster itself. The flags are quoted for a shell.
     Run {
-        operation: Operation,
+        operation: Task,
         access_flags: Vec<String>,
     },
     /// Runs an operation with a flag that only the operator may give.
@@ -87,7 +87,7 @@ impl KeptData {
 }
 
 impl Command {
-    pub fn run(operation: Operation, access_flags: &[String]) -> Self {
+    pub fn run(operation: Task, access_flags: &[String]) -> Self {
         let line = Plugin::Replace.line_with(&operation.arguments(), access_flags);
         let access_flags = access_flags.to_vec();
         Self {
@@ -155,7 +155,7 @@ impl Command {
         &self.action
     }
 
-    pub fn operation(&self) -> Option<&Operation> {
+    pub fn operation(&self) -> Option<&Task> {
         match &self.action {
             Action::Run { operation, .. } => Some(operation),
             _ => None,

@@ -12,7 +12,6 @@ mod decide;
 #[doc(hidden)]
 pub mod evidence;
 mod guard;
-mod operation;
 mod order;
 mod proposal;
 mod refusal;
@@ -23,12 +22,12 @@ mod safety;
 pub mod script;
 mod situation;
 mod step;
+mod task;
 
 pub use choice::Choice;
 pub use command::{Action, Command, KeptData};
 pub use decide::plan;
 pub use guard::precautions_for_repair;
-pub use operation::Operation;
 pub use order::Advice;
 pub use proposal::{Need, Proposal, Urgency};
 pub use refusal::Refusal;
@@ -36,4 +35,5 @@ pub use refusal_id::RefusalId;
 pub use remedy::{Effect, Remedy, untested_on};
 pub use safety::{Doubt, Hazard, StartSafety};
 pub use situation::{Activity, Member, MemberIndex, OpenRun, Quorum, Situation};
-pub use step::{Plan, Step, StepKind};
+pub use step::{Plan, PlanEntry, StepKind};
+pub use task::Task;

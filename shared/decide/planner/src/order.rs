@@ -6,8 +6,8 @@ use base::list::add_new;
 
 use crate::script::chain;
 use crate::{
-    Action, Activity, Command, Effect, MemberIndex, Need, Plan, Proposal, Remedy, Situation, Step,
-    StepKind, Urgency,
+    Action, Activity, Command, Effect, MemberIndex, Need, Plan, PlanEntry, Proposal, Remedy,
+    Situation, StepKind, Urgency,
 };
 
 /// The order of a plan. Within a phase, the steps follow the order of the findings.
@@ -132,8 +132,8 @@ fn sequence(first: &Remedy, mut second: Remedy, need: Need) -> Remedy {
     second
 }
 
-fn to_step(situation: &Situation, entry: &Entry<'_>) -> Step {
-    let mut step = Step {
+fn to_step(situation: &Situation, entry: &Entry<'_>) -> PlanEntry {
+    let mut step = PlanEntry {
         kind: entry.kind,
         findings: Vec::from_iter(entry.proposal.map(|it| it.finding_id.clone())),
         members: Vec::from_iter(entry.member.map(|it| situation[it].name.clone())),
@@ -161,8 +161,8 @@ fn to_step(situation: &Situation, entry: &Entry<'_>) -> Step {
 }
 
 /// Appends a step, or merges it into an earlier one that makes the same change or gives the same advice.
-fn add_step(steps: &mut Vec<(Phase, Step)>, phase: Phase, step: Step) {
-    let changes = |it: &Step| {
+fn add_step(steps: &mut Vec<(Phase, PlanEntry)>, phase: Phase, step: PlanEntry) {
+    let changes = |it: &PlanEntry| {
         Vec::from_iter(
             it.remedy
                 .all_commands()
@@ -170,7 +170,7 @@ fn add_step(steps: &mut Vec<(Phase, Step)>, phase: Phase, step: Step) {
                 .cloned(),
         )
     };
-    let is_same = |(its_phase, earlier): &&mut (Phase, Step)| {
+    let is_same = |(its_phase, earlier): &&mut (Phase, PlanEntry)| {
         let (ours, theirs) = (&step.remedy, &earlier.remedy);
         let is_same_member = matches!(&step.members[..], [name] if earlier.members.contains(name));
         let is_same_advice = match is_same_member {

@@ -4,15 +4,15 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Action, Command, Operation, Remedy};
+use crate::{Action, Command, Remedy, Task};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    pub steps: Vec<Step>,
+    pub steps: Vec<PlanEntry>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Step {
+pub struct PlanEntry {
     pub kind: StepKind,
     /// The ids of the findings that the step addresses.
     pub findings: Vec<String>,
@@ -42,7 +42,7 @@ pub enum StepKind {
     Decision,
 }
 
-impl Step {
+impl PlanEntry {
     /// Makes a step of each action that has a command or a choice. The others become conditions and notes.
     pub fn split(mut self) -> Vec<Self> {
         let before = std::mem::take(&mut self.remedy.before);
@@ -97,7 +97,7 @@ impl Step {
     }
 
     /// The operation with which the step begins to change the cluster, and the access flags that it needs.
-    pub fn operation(&self) -> Option<(&Operation, &[String])> {
+    pub fn operation(&self) -> Option<(&Task, &[String])> {
         let mut commands = self.remedy.commands.iter();
         match commands.find(|it| !it.is_read_only())?.action() {
             Action::Run {
@@ -111,7 +111,7 @@ impl Step {
 
 impl Plan {
     /// The steps that `repair` runs before it needs the operator.
-    pub fn automatic_steps(&self) -> &[Step] {
+    pub fn automatic_steps(&self) -> &[PlanEntry] {
         let automatic = self
             .steps
             .iter()
@@ -133,6 +133,6 @@ impl Plan {
             .remedy
             .commands
             .iter()
-            .find(|it| matches!(it.operation(), Some(Operation::Restart { .. })))
+            .find(|it| matches!(it.operation(), Some(Task::Restart { .. })))
     }
 }

@@ -9,7 +9,7 @@ use base::wrap::TextWidth;
 use cli::invocation::with_invoked_names;
 use cli::output::Style;
 use diagnosis::rules::Briefing;
-use planner::{Step, StepKind};
+use planner::{PlanEntry, StepKind};
 
 use crate::ReportOptions;
 use crate::plain::write_plain_commands;
@@ -66,7 +66,7 @@ pub fn render_steps(briefing: &Briefing, options: ReportOptions) -> String {
 }
 
 /// The members, the conditions and the action, with a line for each sentence that is read separately.
-fn action(step: &Step) -> String {
+fn action(step: &PlanEntry) -> String {
     let text = [
         &step.conditions[..],
         std::slice::from_ref(&step.remedy.text),

@@ -66,7 +66,7 @@ impl UnfinishedRun {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum ProcessState {
+pub enum TargetProcess {
     /// It runs and responds as the listed member of this cluster.
     RunningAsMember,
     /// It runs and responds as a member of another cluster, which it has usually created itself.
@@ -157,8 +157,8 @@ impl TargetState {
         Candidate {
             process: match self.process_state() {
                 _ if self.node.runtime == RuntimeState::Paused => model::ProcessState::Paused,
-                ProcessState::CrashLooping => model::ProcessState::Restarting,
-                ProcessState::Stopped | ProcessState::Absent => model::ProcessState::Exited,
+                TargetProcess::CrashLooping => model::ProcessState::Restarting,
+                TargetProcess::Stopped | TargetProcess::Absent => model::ProcessState::Exited,
                 _ => model::ProcessState::Running,
             },
             removes: self.id_to_remove(),
@@ -215,23 +215,23 @@ impl TargetState {
     }
 
     /// Classifies the process. The runtime's report takes precedence over the member's response.
-    pub fn process_state(&self) -> ProcessState {
+    pub fn process_state(&self) -> TargetProcess {
         match self.node.runtime {
             RuntimeState::Absent if self.node.set_aside_definition.is_some() => {
-                ProcessState::Stopped
+                TargetProcess::Stopped
             }
-            RuntimeState::Absent => ProcessState::Absent,
-            RuntimeState::Stopped => ProcessState::Stopped,
-            RuntimeState::CrashLooping => ProcessState::CrashLooping,
-            RuntimeState::Paused => ProcessState::RunningSilent,
+            RuntimeState::Absent => TargetProcess::Absent,
+            RuntimeState::Stopped => TargetProcess::Stopped,
+            RuntimeState::CrashLooping => TargetProcess::CrashLooping,
+            RuntimeState::Paused => TargetProcess::RunningSilent,
             RuntimeState::Running => match self.view().responder(&self.target) {
-                Responder::ThisCluster => ProcessState::RunningAsMember,
-                Responder::OtherCluster => ProcessState::RunningForeign,
+                Responder::ThisCluster => TargetProcess::RunningAsMember,
+                Responder::OtherCluster => TargetProcess::RunningForeign,
                 // A single restart counts as a crash loop if etcd last exited with a fatal error.
                 Responder::Nobody if self.node.exit_log_line.is_some() => {
-                    ProcessState::CrashLooping
+                    TargetProcess::CrashLooping
                 }
-                Responder::Nobody => ProcessState::RunningSilent,
+                Responder::Nobody => TargetProcess::RunningSilent,
             },
         }
     }
@@ -397,9 +397,9 @@ impl TargetState {
     /// Whether the node's etcd is the successor, or will be at its next start.
     pub(crate) fn runs_successor(&self) -> bool {
         match self.process_state() {
-            ProcessState::RunningForeign => false,
+            TargetProcess::RunningForeign => false,
             // It has already joined, and etcd ignores the join settings once it has data.
-            ProcessState::RunningAsMember if self.data_matches_entry() => self.is_ready_to_join(),
+            TargetProcess::RunningAsMember if self.data_matches_entry() => self.is_ready_to_join(),
             _ => self.is_ready_to_join() && self.has_join_settings(),
         }
     }

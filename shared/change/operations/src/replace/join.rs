@@ -23,7 +23,7 @@ use planner::{Refusal, RefusalId};
 use super::Replacement;
 use super::publish::{has_stored_snapshot, restart_if_stalled};
 use super::same_data::{Mismatch, compare_with_leader, not_compared, not_compared_yet};
-use crate::member::state::{ProcessState, TargetState};
+use crate::member::state::{TargetProcess, TargetState};
 use crate::replace::promote::request_promotion;
 use crate::steps::{ClusterOperation as _, MemberOperation as _};
 
@@ -423,7 +423,7 @@ fn start_warning(view: &NodeView, wait_text: &str, waited: Duration) -> Option<S
 
 /// Stops an RKE2 or k3s server that created a cluster of its own, before clients write to it.
 async fn stop_if_foreign(replacement: &Replacement) -> Result<(), Failure> {
-    if replacement.state.process_state() != ProcessState::RunningForeign {
+    if replacement.state.process_state() != TargetProcess::RunningForeign {
         return Ok(());
     }
     replacement.context.check_before_change().await?;

@@ -7,7 +7,7 @@ use engine::StepId;
 use planner::RefusalId;
 use serde::Serialize;
 
-use crate::member::state::{EntryState, ProcessState};
+use crate::member::state::{EntryState, TargetProcess};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
@@ -26,18 +26,18 @@ pub const ENTRIES: [EntryState; 3] = [
     EntryState::NotListed,
 ];
 
-pub const PROCESSES: [ProcessState; 6] = [
-    ProcessState::RunningAsMember,
-    ProcessState::RunningForeign,
-    ProcessState::RunningSilent,
-    ProcessState::CrashLooping,
-    ProcessState::Stopped,
-    ProcessState::Absent,
+pub const PROCESSES: [TargetProcess; 6] = [
+    TargetProcess::RunningAsMember,
+    TargetProcess::RunningForeign,
+    TargetProcess::RunningSilent,
+    TargetProcess::CrashLooping,
+    TargetProcess::Stopped,
+    TargetProcess::Absent,
 ];
 
-pub fn start(entry: EntryState, process: ProcessState) -> Start {
+pub fn start(entry: EntryState, process: TargetProcess) -> Start {
     use EntryState::{ListedStarted, ListedUnstarted, NotListed};
-    use ProcessState::{
+    use TargetProcess::{
         Absent, CrashLooping, RunningAsMember, RunningForeign, RunningSilent, Stopped,
     };
     let start_at = |step, why| Start::At { step, why };
@@ -114,13 +114,13 @@ fn describe_entry(entry: EntryState) -> &'static str {
     }
 }
 
-fn describe_process(process: ProcessState) -> &'static str {
+fn describe_process(process: TargetProcess) -> &'static str {
     match process {
-        ProcessState::RunningAsMember => "runs as that member",
-        ProcessState::RunningForeign => "runs as another cluster",
-        ProcessState::RunningSilent => "runs but does not respond",
-        ProcessState::CrashLooping => "crash-loops",
-        ProcessState::Stopped => "stopped",
-        ProcessState::Absent => "absent",
+        TargetProcess::RunningAsMember => "runs as that member",
+        TargetProcess::RunningForeign => "runs as another cluster",
+        TargetProcess::RunningSilent => "runs but does not respond",
+        TargetProcess::CrashLooping => "crash-loops",
+        TargetProcess::Stopped => "stopped",
+        TargetProcess::Absent => "absent",
     }
 }

@@ -9,7 +9,7 @@ use cluster::data::StoredData;
 use diagnosis::view::{ClusterView, MemberView};
 use engine::{Context, Failure, refuse};
 use etcd_files::contents::{Depth, Location};
-use planner::{Choice, Command, KeptData, Operation, Refusal, RefusalId};
+use planner::{Choice, Command, KeptData, Refusal, RefusalId, Task};
 
 use super::operation::is_running;
 use crate::member_files::comparison::discard_hazard;
@@ -56,7 +56,7 @@ pub(super) async fn check(
     if newer.len() >= view.quorum.quorum && !members.is_empty() {
         let remedy =
             "Start the other members first. It can then be replaced, which keeps its old data.";
-        let start = Command::run(Operation::Restart { members }, access);
+        let start = Command::run(Task::Restart { members }, access);
         return refuse(refusal(remedy).with_commands([start]));
     }
     let source = source.cli_name();

@@ -210,7 +210,7 @@ impl Restart {
             .map(|it| it.name.clone())
             .collect();
         let command = Command::run(
-            planner::Operation::Restart { members },
+            planner::Task::Restart { members },
             &self.context.options.access_flags,
         );
         let sentence = format!(

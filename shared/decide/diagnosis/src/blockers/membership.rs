@@ -130,7 +130,7 @@ impl Candidate<'_> {
             .view
             .observation
             .distribution()
-            .filter(|owner| *owner != Distribution::Kubeadm);
+            .filter(|owner| !owner.joins_with_kubeadm());
         if let Some((last, owner)) = steps.last_mut().zip(untested) {
             *last += &format!("\n{}", planner::untested_on(owner.name()));
         }

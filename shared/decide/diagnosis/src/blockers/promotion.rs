@@ -4,7 +4,7 @@
 //!
 //! Promoting a healthy learner cannot lose the quorum: it adds one vote, and at most one more is needed.
 
-use planner::{Command, Operation, Refusal, RefusalId};
+use planner::{Command, Refusal, RefusalId, Task};
 
 use super::{Candidate, cluster, quorum};
 use crate::view::learners::has_leader_log;
@@ -17,7 +17,7 @@ impl ClusterView<'_> {
         member: &MemberView<'_>,
     ) -> Result<Command, Box<Refusal>> {
         let candidate = Candidate::new(self.clone(), Target::new(member.listed(), None));
-        let operation = Operation::Replace {
+        let operation = Task::Replace {
             member: member.cli_name(),
             also_remove: Vec::new(),
         };

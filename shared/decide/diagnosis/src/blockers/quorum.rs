@@ -9,7 +9,7 @@
 use base::shell::quote;
 use model::releases::{ADD_NEEDS_ALL_VOTERS, UNSAFE_LEARNERS};
 use model::{ListedMember, ProbeErrorKind, Version, Via, quorum_size};
-use planner::{Command, Need, Operation, Refusal, RefusalId, Remedy};
+use planner::{Command, Need, Refusal, RefusalId, Remedy, Task};
 
 use super::{Candidate, Check};
 use crate::view::{ClusterView, MemberView, labels};
@@ -49,11 +49,11 @@ impl ClusterView<'_> {
         match is_all_damaged {
             // `repair` recovers by itself if a log is whole, and the comparison advises a salvage otherwise.
             _ if self.observation.stateful_set().is_some() => {
-                Command::run(Operation::CompareFiles, &self.direct_access())
+                Command::run(Task::CompareFiles, &self.direct_access())
             }
             true => self.recover_command_with(" --dry-run --salvage"),
             false if self.is_in_compose() => self.recover_command_with(" --dry-run"),
-            false => Command::run(Operation::CompareFiles, &self.direct_access()),
+            false => Command::run(Task::CompareFiles, &self.direct_access()),
         }
     }
 
@@ -421,7 +421,7 @@ fn add_rejected(candidate: &Candidate<'_>) -> Option<Refusal> {
         && unhealthy().all(|m| candidate.view.needs_new_data(m) && candidate.is_removable(m))
         && (candidate.is_resumed || is_allowed_with_the_others(candidate))
     {
-        let operation = planner::Operation::Replace {
+        let operation = planner::Task::Replace {
             member: candidate.target.name.clone(),
             also_remove: unhealthy().map(|m| m.cli_name()).collect(),
         };

@@ -4,7 +4,7 @@
 //! only if none applies. A `Candidate` is the proposed removal, and its *target* is the member to remove.
 
 use model::{ProcessState, quorum_size};
-use planner::{Command, Operation, Refusal, RefusalId};
+use planner::{Command, Refusal, RefusalId, Task};
 
 use super::{Candidate, cluster, quorum, target};
 use crate::view::learners::is_stalled_learner;
@@ -85,7 +85,7 @@ impl<'a> ClusterView<'a> {
         Some(Ok(
             match machine == MachineAccess::Destroyed && !candidate.is_joining() {
                 true => Command::remove_destroyed(name, flags),
-                false => Command::run(Operation::Remove { member: name }, flags),
+                false => Command::run(Task::Remove { member: name }, flags),
             },
         ))
     }

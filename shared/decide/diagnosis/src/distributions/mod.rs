@@ -8,6 +8,7 @@ mod k0s;
 mod kops;
 mod kubeadm;
 mod kubespray;
+mod lasting_quota;
 mod openshift;
 mod operator;
 mod procedures;

@@ -166,7 +166,7 @@ impl<'a> ClusterView<'a> {
     }
 
     fn awaits_comparison(&self, member: &MemberView<'_>) -> bool {
-        let is_kubeadm = self.observation.distribution() == Some(Distribution::Kubeadm);
+        let is_kubeadm = self.observation.owner(Distribution::has_kubeadm_files);
         (is_kubeadm || self.is_plain_service(member)) && self.must_compare_files_after_move()
     }
 
@@ -253,7 +253,8 @@ impl<'a> ClusterView<'a> {
         let is_automatic = distribution.is_some_and(Distribution::renews_certificates_at_start);
         let needs_address = match role {
             CertificateRole::ApiServer => {
-                distribution == Some(Distribution::Kubeadm) && !is_loopback(&change.old)
+                distribution.is_some_and(Distribution::has_kubeadm_files)
+                    && !is_loopback(&change.old)
             }
             // etcd's own certificates need the address only if they are served at an https URL.
             role => !member.hosts_to_certify(role).is_empty(),

@@ -11,12 +11,11 @@ use crate::view::{ClusterView, MemberView, labels};
 impl ClusterView<'_> {
     /// Whether a systemd unit runs etcd itself, and not a distribution's program such as k3s.
     pub(crate) fn is_plain_service(&self, member: &MemberView<'_>) -> bool {
-        use Distribution::{Etcdadm, Kubespray};
         member.host().is_some_and(|host| host.unit.is_some())
-            && matches!(
-                self.observation.distribution(),
-                None | Some(Etcdadm | Kubespray)
-            )
+            && self
+                .observation
+                .distribution()
+                .is_none_or(Distribution::runs_etcd_as_unit)
     }
 
     /// Whether the unit could set `force-new-cluster` unnoticed, for example in a wrapper script.

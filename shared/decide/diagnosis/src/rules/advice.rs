@@ -5,7 +5,7 @@
 
 use base::shell::quote;
 use model::{Distribution, ProbeErrorKind, ProcessState, Via};
-use planner::{Choice, Command, Effect, Hazard, Need, Operation, Refusal, RefusalId, Remedy};
+use planner::{Choice, Command, Effect, Hazard, Need, Refusal, RefusalId, Remedy, Task};
 
 use crate::blockers::Candidate;
 use crate::report::Finding;
@@ -177,7 +177,7 @@ impl<'a> ClusterView<'a> {
         if member.listed().is_some() || !member.has_logged_removal() || member.replica().is_some() {
             return finding;
         }
-        let remove = Operation::Remove {
+        let remove = Task::Remove {
             member: member.cli_name(),
         };
         let retire = Choice::new(
@@ -202,7 +202,7 @@ impl<'a> ClusterView<'a> {
                 let mut text = "Only if the machine is permanently gone, remove its member before \
                      you add a new machine."
                     .to_owned();
-                if self.observation.distribution() == Some(Distribution::Kubeadm) {
+                if self.observation.owner(Distribution::joins_with_kubeadm) {
                     text += " Its entry can make `kubeadm join` fail.";
                 }
                 (text, vec![command])
@@ -350,7 +350,7 @@ impl<'a> ClusterView<'a> {
                 base::list::add_new(&mut flags, self.missing_ssh_flag(other));
             }
         }
-        let operation = Operation::Replace {
+        let operation = Task::Replace {
             member: member.cli_name(),
             also_remove: also_remove.to_vec(),
         };

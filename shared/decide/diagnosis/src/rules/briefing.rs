@@ -5,7 +5,7 @@
 
 use base::list::add_new;
 use base::plugin::Plugin;
-use planner::{Action, Command, Hazard, Operation, StartSafety, Step, StepKind};
+use planner::{Action, Command, Hazard, PlanEntry, StepKind, Task};
 
 use super::alike::Names;
 use super::family::{leftovers, process, quorum_loss};
@@ -40,9 +40,9 @@ pub struct Briefing {
     pub causes: Vec<Cause>,
     /// The symptoms, and the warnings that can wait, which `causes` leaves out.
     pub other_findings: Vec<FindingId>,
-    pub steps: Vec<Step>,
+    pub steps: Vec<PlanEntry>,
     /// The steps that need the operator only after `repair` or the next check has run.
-    pub later_steps: Vec<Step>,
+    pub later_steps: Vec<PlanEntry>,
     /// The `repair` command, if the plan begins with an automatic step, or with a choice for which it compares the data.
     pub repair: Option<Command>,
 }
@@ -111,7 +111,7 @@ pub fn brief(assessment: &Assessment, scope: Scope) -> Briefing {
         briefing.later_steps = briefing.steps.split_off(automatic.count().max(1));
         briefing.steps.iter_mut().for_each(leave_to_repair);
     } else if scope == Scope::UntilNextCheck {
-        let ends_with_check = |step: &Step| {
+        let ends_with_check = |step: &PlanEntry| {
             step.remedy
                 .commands
                 .last()
@@ -166,14 +166,14 @@ fn hazard_of_stopped(assessment: &Assessment, finding: &Finding) -> Option<Hazar
         .members
         .iter()
         .find(|it| it.label == *name && finding.id == process::EXITED.id)?;
-    member.start.as_ref().and_then(StartSafety::hazard)
+    member.start.hazard()
 }
 
 fn is_severe(finding: &Finding) -> bool {
     finding.severity >= Severity::Degraded
 }
 
-fn is_cause(assessment: &Assessment, finding: &Finding, steps: &[Step]) -> bool {
+fn is_cause(assessment: &Assessment, finding: &Finding, steps: &[PlanEntry]) -> bool {
     let mut severe = assessment.findings.iter().filter(|it| is_severe(it));
     match finding.severity {
         Severity::Info => false,
@@ -193,7 +193,7 @@ fn is_cause(assessment: &Assessment, finding: &Finding, steps: &[Step]) -> bool 
 }
 
 /// The plan without the warnings at its end, if something worse is wrong. A warning that comes earlier blocks a repair.
-fn needed_steps(assessment: &Assessment) -> &[Step] {
+fn needed_steps(assessment: &Assessment) -> &[PlanEntry] {
     let (findings, steps) = (&assessment.findings, &assessment.plan.steps[..]);
     let is_severe_id = |id: &String| {
         findings
@@ -202,7 +202,7 @@ fn needed_steps(assessment: &Assessment) -> &[Step] {
     };
     // A step without a finding continues an unfinished run.
     let is_needed =
-        |step: &Step| step.findings.is_empty() || step.findings.iter().any(is_severe_id);
+        |step: &PlanEntry| step.findings.is_empty() || step.findings.iter().any(is_severe_id);
     match steps.iter().rposition(is_needed) {
         Some(last) if findings.iter().any(is_severe) => {
             &steps[..assessment.plan.automatic_steps().len().max(last + 1)]
@@ -238,15 +238,15 @@ fn headline(causes: &[Cause], state: &str) -> Option<String> {
 }
 
 /// Makes one step of consecutive steps that do the same for several members, and states each condition once.
-fn merged(steps: &[Step], names: &Names<'_>) -> Vec<Step> {
-    let is_same = |a: &Step, b: &Step| {
+fn merged(steps: &[PlanEntry], names: &Names<'_>) -> Vec<PlanEntry> {
+    let is_same = |a: &PlanEntry, b: &PlanEntry| {
         a.kind == b.kind
             && a.remedy.choices.is_empty()
             && b.remedy.choices.is_empty()
             && a.remedy.caveat == b.remedy.caveat
             && names.are_alike(&a.remedy.text, &b.remedy.text)
     };
-    let mut merged: Vec<Step> = Vec::new();
+    let mut merged: Vec<PlanEntry> = Vec::new();
     for same in steps.chunk_by(is_same) {
         let mut step = same[0].clone();
         for other in &same[1..] {
@@ -270,15 +270,15 @@ fn repair_command(assessment: &Assessment) -> Option<Command> {
     }
     let flags = match assessment.plan.automatic_steps().first()?.operation() {
         // The journal has the flags of the run, which may not reach the other members.
-        Some((Operation::Resume { .. }, _)) | None => &assessment.observation.access.flags[..],
+        Some((Task::Resume { .. }, _)) | None => &assessment.observation.access.flags[..],
         Some((_, flags)) => flags,
     };
     Some(Plugin::Replace.line_with("repair", flags).into())
 }
 
 /// Removes the commands of a step that `repair` runs.
-fn leave_to_repair(step: &mut Step) {
-    if let Some((Operation::CompareFiles, _)) = step.operation() {
+fn leave_to_repair(step: &mut PlanEntry) {
+    if let Some((Task::CompareFiles, _)) = step.operation() {
         COMPARE_FILES.clone_into(&mut step.remedy.text);
         step.members.clear();
     }

@@ -202,7 +202,7 @@ fn health_after_rejection(
 pub(crate) fn kubelet_depends_on(observation: &Observation, member: &MemberObservation) -> bool {
     let kubernetes = observation.kubernetes.as_ref();
     let version = kubernetes.and_then(|k| k.version.as_ref()?.parse().ok());
-    observation.distribution() == Some(Distribution::Kubeadm)
+    observation.owner(Distribution::has_kubeadm_files)
         && version >= Some(KUBELET_LOCAL_MODE)
         && member.node.is_some()
 }

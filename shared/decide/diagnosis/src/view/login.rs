@@ -75,7 +75,7 @@ impl<'a> ClusterView<'a> {
 
     /// The refusal if the given user or endpoints cannot show the state of the cluster.
     pub fn access_refusal(&self) -> Option<Refusal> {
-        if self.sees_only_api() && self.observation.distribution() == Some(Distribution::Talos) {
+        if self.sees_only_api() && !self.observation.owner(Distribution::has_shell) {
             let sentence = "a kubeconfig does not reach the etcd of Talos";
             let remedy = "Use `talosctl etcd`, or pass etcd's certificates with `--cacert`, `--cert` and `--key`.";
             return Some(Refusal::new(RefusalId::NodeUnreachable, sentence, remedy));
@@ -99,10 +99,8 @@ impl<'a> ClusterView<'a> {
     /// Whether only a kubeconfig was given, where that leads to no certificate for etcd.
     pub(crate) fn sees_only_api(&self) -> bool {
         let (observation, access) = (self.observation, &self.observation.access);
-        matches!(
-            observation.distribution(),
-            Some(Distribution::K3s | Distribution::Talos)
-        ) && access.via == model::Via::Api
+        observation.owner(Distribution::hides_etcd_from_api)
+            && access.via == model::Via::Api
             && !access.flags.iter().any(|it| it.starts_with("--cert"))
             && observation
                 .kubernetes

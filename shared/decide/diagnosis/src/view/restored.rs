@@ -93,7 +93,7 @@ impl<'a> ClusterView<'a> {
             return false;
         };
         // If both answered this tool's requests, both accept its client certificate.
-        let is_kubeadm = self.observation.distribution() == Some(Distribution::Kubeadm)
+        let is_kubeadm = self.observation.owner(Distribution::has_kubeadm_files)
             && [one, other].iter().all(|member| member.observed.answered())
             && [a, b].iter().all(|process| process.is_kubelet_managed());
         peer_urls(a) != peer_urls(b) && (is_kubeadm || lists_as_peer(a, b) || lists_as_peer(b, a))

@@ -8,7 +8,7 @@ use base::list::add_new;
 use base::shell::quote;
 
 use super::Work;
-use crate::{KeptData, Operation, Plan, RefusalId};
+use crate::{KeptData, Plan, RefusalId, Task};
 
 /// The overrides that `repair` takes. None of them lets it lose or mix data, because they apply to every member.
 pub const OVERRIDES: &[RefusalId] = &[
@@ -132,6 +132,6 @@ fn holders_of_cluster_data<'a>(
     healthy.iter().copied().filter(move |&label| {
         let mut steps = plan.steps.iter().filter(|it| it.members == [label]);
         label != replaced
-            && !steps.any(|it| matches!(it.operation(), Some((Operation::Replace { .. }, _))))
+            && !steps.any(|it| matches!(it.operation(), Some((Task::Replace { .. }, _))))
     })
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Answers, OVERRIDES, Work, work_of};
 use crate::{
-    Choice, Command, KeptData, Need, Operation, Plan, Refusal, RefusalId, Remedy, Step, StepKind,
+    Choice, Command, KeptData, Need, Plan, PlanEntry, Refusal, RefusalId, Remedy, StepKind, Task,
 };
 
 /// The refusals during an operation that a repair turns into its question about which data to keep.
@@ -18,9 +18,9 @@ pub const DATA_QUESTIONS: [RefusalId; 2] = [RefusalId::MoreDataThanHere, Refusal
 #[serde(default)]
 pub struct RepairProgress {
     /// The operations that the user has agreed to.
-    pub confirmed: Vec<Operation>,
+    pub confirmed: Vec<Task>,
     /// The operations that have begun. None of them is run again.
-    pub tried: Vec<Operation>,
+    pub tried: Vec<Task>,
     /// Whether `--yes` also covers a plan that has changed.
     pub yes: bool,
 }
@@ -37,21 +37,21 @@ pub struct Session {
     /// The members whose data the operator has given up, as it was compared when `--keep` was applied.
     given_up: Vec<KeptData>,
     /// The plan as it was before a refusal took the place of its first step.
-    dropped_steps: Vec<Step>,
+    dropped_steps: Vec<PlanEntry>,
     /// The starts that were refused until another operation has finished.
-    postponed_starts: Vec<Operation>,
+    postponed_starts: Vec<Task>,
 }
 
 #[derive(Debug)]
 pub enum Move {
     /// The user must first agree to these operations.
-    Confirm(Vec<Operation>),
+    Confirm(Vec<Task>),
     /// With the access flags.
     Run(Work, Vec<String>),
     /// No answer selects a choice of the first step, or the operator must do that step.
     Ask,
     /// This operation is planned again, although it did not help.
-    Stop(Operation),
+    Stop(Task),
 }
 
 /// How a piece of work ended.
@@ -91,11 +91,7 @@ impl Outcome {
             Self::Failed => true,
             Self::Done(_) | Self::NothingToDo => false,
         };
-        is_suggested
-            && matches!(
-                work.operation(),
-                Operation::Replace { .. } | Operation::Resume { .. }
-            )
+        is_suggested && matches!(work.operation(), Task::Replace { .. } | Task::Resume { .. })
     }
 }
 
@@ -116,8 +112,7 @@ impl Session {
             };
         };
         // Resuming a run that was just refused would only be refused again.
-        let resumes_refused =
-            !self.refusals.is_empty() && matches!(operation, Operation::Resume { .. });
+        let resumes_refused = !self.refusals.is_empty() && matches!(operation, Task::Resume { .. });
         if self.progress.tried.contains(operation) || resumes_refused {
             return Move::Stop(operation.clone());
         }
@@ -138,15 +133,17 @@ impl Session {
     }
 
     /// The first step's operation with its access flags, unless that step needs the operator.
-    pub fn planned<'p>(&self, plan: &'p Plan) -> Option<(&'p Operation, &'p [String])> {
+    pub fn planned<'p>(&self, plan: &'p Plan) -> Option<(&'p Task, &'p [String])> {
         let step = plan.steps.first()?;
         let (operation, access_flags) = step.operation()?;
         // Whether a removed member should join again is a choice, unless this repair removed it for that purpose.
         let was_removed_here = |name| {
             let mut tried = self.progress.tried.iter();
-            tried.any(|it| matches!(it, Operation::Replace { also_remove, .. } if also_remove.contains(name)))
+            tried.any(
+                |it| matches!(it, Task::Replace { also_remove, .. } if also_remove.contains(name)),
+            )
         };
-        let is_rejoin = matches!(operation, Operation::Replace { member, .. } if was_removed_here(member))
+        let is_rejoin = matches!(operation, Task::Replace { member, .. } if was_removed_here(member))
             && step.remedy.choices.iter().all(|it| it.loses.is_none());
         (step.kind == StepKind::Automatic || is_rejoin).then_some((operation, access_flags))
     }
@@ -182,7 +179,7 @@ impl Session {
             Work::Rejoin(member) => self.answers.rejoin.retain(|it| it != member),
             Work::RemoveDestroyed(member) => self.answers.destroyed.retain(|it| it != member),
         }
-        if let Some(Step { remedy, .. }) = plan.steps.first_mut() {
+        if let Some(PlanEntry { remedy, .. }) = plan.steps.first_mut() {
             remedy
                 .choices
                 .retain(|it| work_of(it).is_some_and(|(offered, _)| offered == *work));
@@ -201,7 +198,7 @@ impl Session {
     ) -> After {
         let operation = work.operation();
         (self.refusals, self.is_join_optional) = (Vec::new(), false);
-        if let Some((next @ (Operation::Restart { .. } | Operation::CompareFiles), _)) =
+        if let Some((next @ (Task::Restart { .. } | Task::CompareFiles), _)) =
             fresh.and_then(|it| self.planned(it))
             && !self.progress.tried.contains(next)
         {
@@ -229,7 +226,7 @@ impl Session {
             }
             Outcome::Refused(refusals) => {
                 let (kind, remedy) = step_after(&refusals, refused);
-                if kind == StepKind::Automatic && matches!(operation, Operation::Restart { .. }) {
+                if kind == StepKind::Automatic && matches!(operation, Task::Restart { .. }) {
                     self.postponed_starts.push(operation);
                 }
                 self.revise(plan, (kind, remedy), refusals);
@@ -254,7 +251,7 @@ impl Session {
     fn finish(&mut self, work: &Work, compared: &[String]) {
         let operation = work.operation();
         // The joins in `--rejoin` complete a recovery, so they need no consent that it did not need or has been given.
-        if operation == Operation::CompareFiles && !self.answers.rejoin.is_empty() {
+        if operation == Task::CompareFiles && !self.answers.rejoin.is_empty() {
             // A recovery joins its own members as learners on every release.
             add_new(&mut self.answers.overridden, [RefusalId::VoterBesideOne]);
         }
@@ -279,14 +276,14 @@ impl Session {
             }
         }
         // A loss that shows only after a change was not part of the question. A stop changes no data.
-        if !matches!(operation, Operation::Stop { .. }) {
+        if !matches!(operation, Task::Stop { .. }) {
             self.answers.keep = None;
         }
         // These depend on the state of the other members, which has changed.
         let postponed = std::mem::take(&mut self.postponed_starts);
         self.progress.tried.retain(|it| {
             *it == operation
-                || !(matches!(it, Operation::Resume { .. } | Operation::CompareFiles)
+                || !(matches!(it, Task::Resume { .. } | Task::CompareFiles)
                     || postponed.contains(it))
         });
     }
@@ -300,10 +297,10 @@ impl Session {
     ) {
         (self.dropped_steps, self.refusals) = (std::mem::take(&mut plan.steps), refusals);
         if let Some(mut first) = self.dropped_steps.first().cloned() {
-            if matches!(first.operation(), Some((Operation::CompareFiles, _))) {
+            if matches!(first.operation(), Some((Task::CompareFiles, _))) {
                 first.members.clear();
             }
-            plan.steps = Step {
+            plan.steps = PlanEntry {
                 kind,
                 remedy,
                 conditions: Vec::new(),
@@ -315,7 +312,7 @@ impl Session {
     }
 
     /// The steps of the plan, and those that a revision has dropped from it.
-    pub fn all_steps<'a>(&'a self, plan: &'a Plan) -> impl Iterator<Item = &'a Step> {
+    pub fn all_steps<'a>(&'a self, plan: &'a Plan) -> impl Iterator<Item = &'a PlanEntry> {
         plan.steps.iter().chain(&self.dropped_steps)
     }
 

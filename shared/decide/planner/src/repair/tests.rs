@@ -6,7 +6,7 @@ use fastrand::Rng;
 
 use super::*;
 use crate::{
-    Choice, Command, KeptData, Need, Operation, Plan, Refusal, RefusalId, Remedy, Step, StepKind,
+    Choice, Command, KeptData, Need, Plan, PlanEntry, Refusal, RefusalId, Remedy, StepKind, Task,
 };
 
 const MEMBERS: [&str; 3] = ["n1", "n2", "n3"];
@@ -24,15 +24,15 @@ impl Cluster {
     fn command(&mut self) -> Command {
         let member = self.member();
         let operation = match self.random.u8(..5) {
-            0 if self.is_run_open => Operation::Resume {
+            0 if self.is_run_open => Task::Resume {
                 run: "run".to_owned(),
             },
-            1 => Operation::Restart {
+            1 => Task::Restart {
                 members: vec![member],
             },
-            2 => Operation::Stop { member },
+            2 => Task::Stop { member },
             3 => Work::Rejoin(member).operation(),
-            _ => Operation::CompareFiles,
+            _ => Task::CompareFiles,
         };
         Command::run(operation, &[])
     }
@@ -66,7 +66,7 @@ impl Cluster {
         let (findings, members, conditions, notes) = (none(), none(), none(), none());
         let (stops, starts, reconnects) = (none(), none(), none());
         Plan {
-            steps: vec![Step {
+            steps: vec![PlanEntry {
                 kind,
                 findings,
                 members,
@@ -102,7 +102,7 @@ impl Cluster {
             2 => Outcome::Halted(vec![refusal]),
             3..5 => Outcome::Refused(vec![refusal]),
             _ => {
-                self.is_run_open &= !matches!(work.operation(), Operation::Resume { .. });
+                self.is_run_open &= !matches!(work.operation(), Task::Resume { .. });
                 Outcome::Done(Vec::new())
             }
         }
@@ -155,7 +155,7 @@ fn every_session_ends_and_one_answer_accepts_one_loss() {
             session.begin(&work, &mut plan, &[compared]);
             let outcome = cluster.perform(&work);
             has_changed_data |= matches!(outcome, Outcome::Done(_))
-                && !matches!(work.operation(), Operation::Stop { .. });
+                && !matches!(work.operation(), Task::Stop { .. });
             let fresh = outcome
                 .suggests_second_failure(&work)
                 .then(|| cluster.plan());

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 
-use crate::{Action, Choice, KeptData, Operation};
+use crate::{Action, Choice, KeptData, Task};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Work {
-    Planned(Operation),
+    Planned(Task),
     /// The remaining variants carry out an answer of the operator.
     Keep(KeptData),
     Rejoin(String),
@@ -13,19 +13,17 @@ pub enum Work {
 
 impl Work {
     /// The operation that it amounts to.
-    pub fn operation(&self) -> Operation {
+    pub fn operation(&self) -> Task {
         match self {
             Self::Planned(operation) => operation.clone(),
-            Self::Keep(KeptData::Member { .. } | KeptData::Newest { .. }) => {
-                Operation::CompareFiles
-            }
-            Self::RemoveDestroyed(member) => Operation::Remove {
+            Self::Keep(KeptData::Member { .. } | KeptData::Newest { .. }) => Task::CompareFiles,
+            Self::RemoveDestroyed(member) => Task::Remove {
                 member: member.clone(),
             },
             Self::Rejoin(member)
             | Self::Keep(KeptData::Cluster {
                 replaced: member, ..
-            }) => Operation::Replace {
+            }) => Task::Replace {
                 member: member.clone(),
                 also_remove: Vec::new(),
             },
@@ -35,9 +33,8 @@ impl Work {
     pub fn can_move_old_data(&self) -> bool {
         matches!(
             self,
-            Self::Planned(
-                Operation::Resume { .. } | Operation::Replace { .. } | Operation::Remove { .. }
-            ) | Self::Keep(KeptData::Cluster { .. })
+            Self::Planned(Task::Resume { .. } | Task::Replace { .. } | Task::Remove { .. })
+                | Self::Keep(KeptData::Cluster { .. })
                 | Self::Rejoin(_)
         )
     }
@@ -55,7 +52,7 @@ pub fn work_of(choice: &Choice) -> Option<(Work, &[String])> {
         } => Some((Work::RemoveDestroyed(member.clone()), access_flags)),
         Action::Run {
             operation:
-                Operation::Replace {
+                Task::Replace {
                     member,
                     also_remove,
                 },

@@ -15,7 +15,7 @@ pub use planner::{Refusal, RefusalId};
 
 use engine::Options;
 
-use crate::member::state::{ProcessState, TargetState};
+use crate::member::state::{TargetProcess, TargetState};
 use crate::nodes::obstacle_refusal;
 
 /// All refusals that apply, with the overridden ones marked.
@@ -92,7 +92,7 @@ pub(crate) fn check_removal(
 ) -> Vec<Refusal> {
     all_refusals.extend(node::check_other_run(state, options));
     all_refusals.extend(survivors::check(state, options));
-    if is_reached && state.process_state() != ProcessState::Absent {
+    if is_reached && state.process_state() != TargetProcess::Absent {
         all_refusals.extend(target::check(state, &state.candidate(options)));
     }
     if let Some(refusal) = consent::check_old_data(state) {

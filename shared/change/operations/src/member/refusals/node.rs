@@ -9,7 +9,7 @@ use model::releases::{flag_removed_in, minimum_before_upgrade_to};
 use planner::{Refusal, RefusalId};
 
 use crate::abandon::lock_file_refusal;
-use crate::member::state::{ProcessState, TargetState};
+use crate::member::state::{TargetProcess, TargetState};
 
 const MB: u64 = 1_000_000;
 /// One WAL segment and the preallocated next one (`SegmentSizeBytes` in etcd's wal.go).
@@ -32,7 +32,7 @@ pub(super) fn check_version(state: &TargetState, candidate: &Candidate<'_>) -> O
     let Some(installed) = state.node.etcd_version else {
         // A resumed run checked the version when it began, and the pod may be gone since.
         let is_needed =
-            state.unfinished_run.is_none() && state.process_state() != ProcessState::Absent;
+            state.unfinished_run.is_none() && state.process_state() != TargetProcess::Absent;
         let sentence = format!("cannot run `etcd --version` for {place}");
         let remedy = "Check that its etcd version matches the cluster's.";
         return is_needed.then(|| Refusal::new(RefusalId::ImageVersionUnknown, sentence, remedy));

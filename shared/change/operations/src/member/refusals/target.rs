@@ -8,12 +8,12 @@ use diagnosis::view::{ClusterView, InitialPeers, bootstrap_ids};
 use etcd_api::Endpoint;
 use planner::{Refusal, RefusalId};
 
-use crate::member::state::{ProcessState, TargetState};
+use crate::member::state::{TargetProcess, TargetState};
 
 /// Refuses if the node has no etcd, or one that cannot be identified as the member to change.
 pub(super) fn check(state: &TargetState, candidate: &Candidate<'_>) -> Option<Refusal> {
     let (node, target) = (&state.node, &state.target);
-    if state.process_state() == ProcessState::Absent {
+    if state.process_state() == TargetProcess::Absent {
         // Suggest a removal only for an unhealthy member. A healthy one must be running on another node.
         let member = candidate.member().filter(|m| !m.health.is_healthy());
         let removal = member.and_then(|m| candidate.remove_command(m.listed()?.id));

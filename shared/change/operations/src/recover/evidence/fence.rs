@@ -12,7 +12,7 @@ use engine::{Failure, refuse};
 use etcd_api::Endpoint;
 use futures_util::future::join_all;
 use model::ProbeErrorKind;
-use planner::{Command, Operation};
+use planner::{Command, Task};
 use planner::{Refusal, RefusalId};
 use recovery::{Evidence, Role};
 
@@ -80,7 +80,7 @@ impl Recovery {
         }
         let replace = |member: &Member| {
             Command::run(
-                Operation::Replace {
+                Task::Replace {
                     member: member.name().to_owned(),
                     also_remove: Vec::new(),
                 },

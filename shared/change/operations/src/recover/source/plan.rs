@@ -11,7 +11,7 @@ use diagnosis::rules::Commands;
 use diagnosis::view::ClusterView;
 use engine::{Failure, refuse};
 use model::{ClusterId, Distribution, Version};
-use planner::{Command, Operation, Refusal, RefusalId};
+use planner::{Command, Refusal, RefusalId, Task};
 use recovery::{BaseData, Candidate, Evidence, Loss, Presence, Role, Source};
 
 use super::distributions;
@@ -233,7 +233,7 @@ impl Recovery {
         let members = Vec::from_iter(managed.iter().map(|it| it.name().to_owned()));
         let restart = (!members.is_empty()).then(|| {
             Command::run(
-                Operation::Restart { members },
+                Task::Restart { members },
                 &self.context.options.access_flags,
             )
         });

@@ -8,7 +8,7 @@ use cli::output::Printer;
 use cluster::access::args::AccessArgs;
 use cluster::access::{Environment, Settings};
 use engine::journal::Run;
-use engine::{Cluster, Context, Kind, Plan, StepId, stamp};
+use engine::{Cluster, Context, Kind, Preview, StepId, stamp};
 use member_manager::MemberDefinition;
 use member_manager::view::{AsideView, DataView, RuntimeState, WalIdentity};
 use model::{Alarm, AlarmKind, Probe, ProbeErrorKind};
@@ -32,7 +32,7 @@ fn remaining_steps(state: &TargetState) -> Vec<StepId> {
         ..MemberDefinition::default()
     };
     let replacement = Replacement::new(context, Rc::new(NoNode), state.clone(), Some(definition));
-    let steps = Plan::for_operation(&replacement).steps.into_iter();
+    let steps = Preview::for_operation(&replacement).steps.into_iter();
     let left = steps.filter(|step| !step.is_done).map(|step| step.step);
     left.filter(|id| *id > StepId::Save && *id < StepId::Verify)
         .collect()

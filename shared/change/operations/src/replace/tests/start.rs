@@ -5,14 +5,14 @@ use engine::StepId;
 use member_manager::view::{RuntimeState, WalIdentity};
 
 use super::fixtures::{CLUSTER, crash_loop_state, dead, healthy, id, listed, options, state};
-use crate::member::state::{EntryState, ProcessState};
+use crate::member::state::{EntryState, TargetProcess};
 use crate::replace::start::{Start, start};
 
 #[test]
 fn a_crash_looping_member_is_stopped_first() {
     let state = crash_loop_state();
     assert_eq!(state.entry_state(), EntryState::ListedStarted);
-    assert_eq!(state.process_state(), ProcessState::CrashLooping);
+    assert_eq!(state.process_state(), TargetProcess::CrashLooping);
     assert!(matches!(
         start(state.entry_state(), state.process_state()),
         Start::At {
@@ -26,15 +26,15 @@ fn a_crash_looping_member_is_stopped_first() {
 fn a_running_process_is_classified_by_its_response() {
     let mut state = state(vec![healthy(1), healthy(2), healthy(3)]);
     state.node.runtime = RuntimeState::Running;
-    assert_eq!(state.process_state(), ProcessState::RunningAsMember);
+    assert_eq!(state.process_state(), TargetProcess::RunningAsMember);
     if let Some(member) = state.observation.members.get_mut(1) {
         let mut foreign = member.linearizable_read.value().cloned().unwrap();
         foreign.header.cluster_id = model::ClusterId(0xbad);
         member.linearizable_read = model::Probe::answered(foreign, std::time::Duration::ZERO);
     }
-    assert_eq!(state.process_state(), ProcessState::RunningForeign);
+    assert_eq!(state.process_state(), TargetProcess::RunningForeign);
     state.observation.members[1] = dead(2);
-    assert_eq!(state.process_state(), ProcessState::RunningSilent);
+    assert_eq!(state.process_state(), TargetProcess::RunningSilent);
 }
 
 #[test]
@@ -42,9 +42,9 @@ fn a_container_that_was_set_aside_counts_as_stopped() {
     let mut state = crash_loop_state();
     state.node.runtime = RuntimeState::Absent;
     state.node.has_current_definition = false;
-    assert_eq!(state.process_state(), ProcessState::Absent);
+    assert_eq!(state.process_state(), TargetProcess::Absent);
     state.node.set_aside_definition = Some("etcd-before-20261122T101530Z".to_owned());
-    assert_eq!(state.process_state(), ProcessState::Stopped);
+    assert_eq!(state.process_state(), TargetProcess::Stopped);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use base::human::human_bytes;
 use base::shell::quote;
 use model::{ProcessState, QuotaPlace, ServerFacts};
 use planner::script::{bash, chain};
-use planner::{Command, Effect, Need, Operation, Remedy};
+use planner::{Command, Effect, Need, Remedy, Task};
 
 use crate::distributions::HasProcedures as _;
 use crate::quota::{DEFAULT_BYTES, FLAG, configured_bytes, larger_quota};
@@ -125,7 +125,7 @@ impl<'a> ClusterView<'a> {
         let names = members.iter().map(|it| it.cli_name()).collect();
         let mut commands = Vec::from_iter((!lines.is_empty()).then(|| chain(lines).into()));
         commands.push(Command::run(
-            Operation::Restart { members: names },
+            Task::Restart { members: names },
             &self.observation.access.flags,
         ));
         commands.extend(

@@ -68,7 +68,12 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 .iter()
                 .any(|file| file.problem.as_ref() == Some(&found.message))
         });
-        if view.observation.distribution() != Some(Distribution::Kops) && !is_reported {
+        if view
+            .observation
+            .distribution()
+            .is_none_or(Distribution::has_one_etcd_manifest)
+            && !is_reported
+        {
             faults.extend(invalid_manifests(folder, &subject));
         }
         for mut finding in faults {

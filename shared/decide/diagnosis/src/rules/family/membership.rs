@@ -342,7 +342,7 @@ fn check_unstarted(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                 "it was added as a new member, but its data directory still belongs to {owner}"
             );
         }
-        if view.observation.distribution() == Some(Distribution::Kubeadm) {
+        if view.observation.owner(Distribution::joins_with_kubeadm) {
             finding.cause += "; this entry makes the next `kubeadm join --control-plane` fail";
         }
         // If the entry was added as the second voter, it has cost the cluster its quorum.

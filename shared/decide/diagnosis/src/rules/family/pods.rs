@@ -142,10 +142,12 @@ fn check_rejection(
         return None;
     }
     let message = facts.message.as_deref().unwrap_or("no message");
-    // RKE2's server runs the kubelet itself.
-    let unit = match view.observation.distribution() {
-        Some(Distribution::Rke2) => "rke2-server",
-        _ => "kubelet",
+    let unit = match view
+        .observation
+        .owner(Distribution::starts_kubelet_in_server)
+    {
+        true => "rke2-server",
+        false => "kubelet",
     };
     let command = format!("systemctl restart {unit}");
     let node = process.node.as_deref();

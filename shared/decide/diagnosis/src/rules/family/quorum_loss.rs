@@ -82,10 +82,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     if quorum.voters == 1
         && processes.all(|it| it.stored_membership().is_none())
         && view.observation.list_source == ListSource::Configuration
-        && matches!(
-            view.observation.distribution(),
-            Some(Distribution::Rke2 | Distribution::K3s | Distribution::Kubeadm)
-        )
+        && view.observation.owner(Distribution::omits_later_peers)
     {
         "If the cluster has other servers, which this node does not show, first repeat this check with \
          `--ssh` for each. Only if it has one server, check its files with the dry run before you start \

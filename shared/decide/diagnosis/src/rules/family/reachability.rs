@@ -359,7 +359,7 @@ fn advise_on_missing_pod(
     member: &MemberView<'_>,
     finding: Finding,
 ) -> Finding {
-    let is_kubeadm = view.observation.distribution() == Some(Distribution::Kubeadm);
+    let is_kubeadm = view.observation.owner(Distribution::has_kubeadm_files);
     if !is_kubeadm && !member.is_seen_on_node() && view.has_reached_node(member) {
         return finding
             .with_remedy(

@@ -121,7 +121,7 @@ pub(crate) fn merge_missing_access(view: &ClusterView<'_>, findings: &mut Vec<Fi
         return;
     }
     findings.retain(|it| matches!(it.subject, Subject::Node { .. }));
-    if view.observation.distribution() == Some(model::Distribution::Talos) {
+    if !view.observation.owner(model::Distribution::has_shell) {
         return findings.push(talos_finding(view));
     }
     let mut finding = NEEDS_NODE.finding(

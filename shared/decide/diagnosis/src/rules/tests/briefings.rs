@@ -2,7 +2,7 @@
 
 //! Checks what a person is told about every assessment that the model test, or any other test of this crate, makes.
 
-use planner::{Operation, Step, StepKind};
+use planner::{PlanEntry, StepKind, Task};
 
 use crate::report::{Assessment, Severity, Verdict};
 use crate::rules::{Scope, brief};
@@ -99,7 +99,8 @@ pub(crate) fn assert_clear(assessment: &Assessment) {
 /// Checks each step of the whole plan against the others.
 fn assert_consistent(assessment: &Assessment) {
     let steps = &assessment.plan.steps;
-    let says = |step: &Step, words: &str| step.texts().any(|it| it.to_lowercase().contains(words));
+    let says =
+        |step: &PlanEntry, words: &str| step.texts().any(|it| it.to_lowercase().contains(words));
     for (position, step) in steps.iter().enumerate() {
         if step.kind == StepKind::Automatic {
             let announced = step.operation().map(|(it, _)| it.announcement());
@@ -120,9 +121,9 @@ fn assert_consistent(assessment: &Assessment) {
         {
             assert_ne!(step.remedy, later.remedy, "a step is repeated");
             let is_forbidden = match later.operation() {
-                Some((Operation::Restart { .. }, _)) => says(step, "do not start it"),
+                Some((Task::Restart { .. }, _)) => says(step, "do not start it"),
                 // "Do not replace this member yet" names the condition under which a later step may do so.
-                Some((Operation::Replace { .. }, _)) => {
+                Some((Task::Replace { .. }, _)) => {
                     says(step, "do not replace") && !says(step, " yet")
                 }
                 _ => false,

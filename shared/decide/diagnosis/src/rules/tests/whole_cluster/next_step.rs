@@ -13,7 +13,7 @@ pub(super) fn check(report: &Assessment) -> Result<(), String> {
         return Ok(());
     }
     let again = Commands(&report.observation).health_command();
-    let leads_on = |step: &planner::Step| {
+    let leads_on = |step: &planner::PlanEntry| {
         let (text, commands) = (
             step.remedy.text.to_lowercase(),
             Vec::from_iter(step.remedy.all_commands()),

@@ -4,7 +4,7 @@
 //! effects is noticed.
 
 use model::Distribution;
-use planner::{Action, Plan, Refusal, Step, StepKind};
+use planner::{Action, Plan, PlanEntry, Refusal, StepKind};
 
 use crate::blockers::Candidate;
 use crate::distributions::HasProcedures as _;
@@ -69,7 +69,7 @@ fn number_after(text: &str, prefix: &str) -> Option<usize> {
 }
 
 impl Operator<'_> {
-    fn step(&mut self, step: &Step) -> Followed {
+    fn step(&mut self, step: &PlanEntry) -> Followed {
         let text = &Vec::from_iter(step.texts().cloned()).join(" ");
         let commands = &step.remedy.commands;
         let members = Vec::from_iter(

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// history or raise a quota, so `repair` cannot do any of that.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "operation", rename_all = "kebab-case")]
-pub enum Operation {
+pub enum Task {
     Resume {
         run: String,
     },
@@ -36,7 +36,7 @@ pub enum Operation {
     CompareFiles,
 }
 
-impl Operation {
+impl Task {
     /// What `repair` says when it begins the operation.
     pub fn announcement(&self) -> String {
         match self {
