@@ -155,7 +155,7 @@ fn an_unfinished_journal_of_each_operation_shows_what_remains() {
 fn an_unfinished_recovery_shows_what_remains() {
     let run = unfinished("format-recovery", r#""step":"join""#);
     assert_eq!(
-        (run.operation, run.recovery_step),
+        (run.operation, run.step),
         (Kind::Recover, Some(StepId::Start))
     );
     let whole = load_runs(&fixture("../format-recovery")).unwrap().remove(0);

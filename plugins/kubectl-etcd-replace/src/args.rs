@@ -106,14 +106,6 @@ impl ModeArgs {
     }
 }
 
-/// Adds the missing [`ReplaceArgs`] flags to `command` as hidden flags. Earlier releases accepted them.
-pub fn accept_legacy_flags(command: clap::Command) -> clap::Command {
-    let all = ReplaceArgs::augment_args(clap::Command::new("node"));
-    let mut missing: Vec<_> = all.get_arguments().cloned().collect();
-    missing.retain(|flag| command.get_arguments().all(|declared| declared != flag));
-    command.args(missing.into_iter().map(|flag| flag.hide(true)))
-}
-
 impl ReplaceArgs {
     pub fn options(&self) -> Result<Options, ShownError> {
         let mut options = self.run.options()?;

@@ -105,10 +105,9 @@ mod tests {
         assert!(!hints("defrag", CertificateAddress).contains("--even-if"));
     }
 
-    /// `rollback` and `cleanup` need none, but earlier releases accepted them.
     #[test]
     fn each_override_flag_parses_to_its_refusal() {
-        for command in ["node", "plan", "resume", "rollback", "cleanup"] {
+        for command in ["node", "plan", "resume"] {
             for id in RefusalId::ALL
                 .iter()
                 .filter(|id| id.override_flag().is_some())

@@ -62,7 +62,7 @@ fn an_interrupted_transfer_that_isolated_a_voter_is_moved_back() {
     // Each observation waits this long for the isolated member.
     let access = format!("--command-timeout 8s --ssh ubuntu@{}", lab.node(0).address);
     let user = User::new(access, &lab.directory().join("bin"));
-    for (command, code) in [("resume", 3), ("rollback", 0)] {
+    for (command, code) in [("resume", 3), ("rollback --yes", 0)] {
         for name in ["n1", "n2"] {
             eventually("the followers' connection", || {
                 let output = user.run(&user.replace(&format!("move-leader {name} --yes")));
@@ -79,7 +79,7 @@ fn an_interrupted_transfer_that_isolated_a_voter_is_moved_back() {
             lab::require(status.contains("no leader"), status)
         });
         let result = "n3 did not follow n2 as the leader, so the leadership was moved back";
-        user.expect_replace(&format!("{command} {run} --yes"), code, &[result]);
+        user.expect_replace(&format!("{command} {run}"), code, &[result]);
         lab.wait_healthy().unwrap();
         for node in [1, 2] {
             // A restart reconnects at once, whereas TCP would wait for its next retransmission.

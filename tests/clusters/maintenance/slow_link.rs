@@ -82,7 +82,7 @@ fn a_poor_link_changes_no_finding_and_a_stall_is_survived() {
     link.stall(Duration::from_secs(60));
     std::thread::sleep(Duration::from_secs(60));
     if run.end().code != Some(0) {
-        user.expect_replace("resume --yes", 0, &[]);
+        user.expect_replace("resume", 0, &[]);
     }
     site.lab.wait_healthy().unwrap();
     user.expect_health("", 0, &["HEALTHY"]);

@@ -5,7 +5,7 @@
 //! The public checks that take only a `Stand` run in `faults.rs`, after the diagnosis of their fault.
 
 use lab::{Node, PATIENCE};
-use operations::member::state::{EntryState, ProcessState};
+use operations::member::state::{EntryState, TargetProcess};
 use operations::replace::start::{ENTRIES, PROCESSES, start};
 use serde_json::Value;
 
@@ -15,7 +15,7 @@ use crate::replace::stand::Stand;
 const TARGET: usize = 1;
 
 /// The world is in this cell, and the plan starts where the table says.
-fn assert_cell(stand: &Stand, entry: EntryState, process: ProcessState) {
+fn assert_cell(stand: &Stand, entry: EntryState, process: TargetProcess) {
     let output = stand.replace(&["plan", &stand.name(TARGET), "-o", "json"]);
     let plan: Value = serde_json::from_str(&output.stdout).unwrap_or_default();
     let json = |value: serde_json::Result<Value>| value.unwrap();
@@ -34,7 +34,7 @@ fn assert_cell(stand: &Stand, entry: EntryState, process: ProcessState) {
 }
 
 /// From this cell to a whole cluster.
-fn cured(stand: &Stand, entry: EntryState, process: ProcessState) {
+fn cured(stand: &Stand, entry: EntryState, process: TargetProcess) {
     assert_cell(stand, entry, process);
     let output = stand.replace(&["node", &stand.name(TARGET), "--yes"]);
     output.assert_exit(0, &[]);
@@ -64,7 +64,7 @@ fn listed_started_running_as_member() {
     assert_cell(
         &stand,
         EntryState::ListedStarted,
-        ProcessState::RunningAsMember,
+        TargetProcess::RunningAsMember,
     );
     refused(&stand, "target-healthy");
     stand.lab.only_looked();
@@ -74,7 +74,7 @@ pub fn listed_started_running_foreign(stand: &Stand) {
     cured(
         stand,
         EntryState::ListedStarted,
-        ProcessState::RunningForeign,
+        TargetProcess::RunningForeign,
     );
 }
 
@@ -86,12 +86,16 @@ fn listed_started_running_silent() {
     cured(
         &stand,
         EntryState::ListedStarted,
-        ProcessState::RunningSilent,
+        TargetProcess::RunningSilent,
     );
 }
 
 pub fn listed_started_crash_looping(stand: &Stand) {
-    cured(stand, EntryState::ListedStarted, ProcessState::CrashLooping);
+    cured(
+        stand,
+        EntryState::ListedStarted,
+        TargetProcess::CrashLooping,
+    );
 }
 
 #[test]
@@ -99,7 +103,7 @@ fn listed_started_stopped() {
     let stand = Stand::new();
     stand.lab.make_follower(TARGET).unwrap();
     docker(&stand, ["stop", "etcd"]);
-    cured(&stand, EntryState::ListedStarted, ProcessState::Stopped);
+    cured(&stand, EntryState::ListedStarted, TargetProcess::Stopped);
     let policy = stand.inspect(TARGET, "etcd")["HostConfig"]["RestartPolicy"]["Name"].clone();
     assert_eq!(policy, "always", "as it was asked for at the beginning");
 }
@@ -123,7 +127,7 @@ fn listed_unstarted_running_as_member() {
     assert_cell(
         &stand,
         EntryState::ListedUnstarted,
-        ProcessState::RunningAsMember,
+        TargetProcess::RunningAsMember,
     );
     refused(&stand, "unknown-settings");
 }
@@ -137,7 +141,7 @@ fn listed_unstarted_running_foreign() {
     cured(
         &stand,
         EntryState::ListedUnstarted,
-        ProcessState::RunningForeign,
+        TargetProcess::RunningForeign,
     );
     stand.assert_survives_restarts(TARGET);
 }
@@ -148,7 +152,7 @@ pub fn listed_unstarted_running_silent(stand: &Stand) {
     cured(
         stand,
         EntryState::ListedUnstarted,
-        ProcessState::RunningSilent,
+        TargetProcess::RunningSilent,
     );
     stand.assert_survives_restarts(TARGET);
 }
@@ -159,7 +163,7 @@ pub fn listed_unstarted_crash_looping(stand: &Stand) {
     cured(
         stand,
         EntryState::ListedUnstarted,
-        ProcessState::CrashLooping,
+        TargetProcess::CrashLooping,
     );
     assert!(
         !stand.user.journal().contains("\"event\":\"added\""),
@@ -171,7 +175,7 @@ pub fn listed_unstarted_crash_looping(stand: &Stand) {
 fn listed_unstarted_stopped() {
     let stand = Stand::broken("wiped-new-other-list", TARGET);
     docker(&stand, ["stop", "etcd"]);
-    cured(&stand, EntryState::ListedUnstarted, ProcessState::Stopped);
+    cured(&stand, EntryState::ListedUnstarted, TargetProcess::Stopped);
 }
 
 pub fn listed_unstarted_absent(stand: &Stand) {
@@ -185,7 +189,11 @@ fn not_listed_running_as_member() {
     stand.lab.make_follower(TARGET).unwrap();
     stand.cut(TARGET);
     stand.lab.remove_member(TARGET).unwrap();
-    assert_cell(&stand, EntryState::NotListed, ProcessState::RunningAsMember);
+    assert_cell(
+        &stand,
+        EntryState::NotListed,
+        TargetProcess::RunningAsMember,
+    );
     let running = stand.run_until(
         &["node", &stand.name(TARGET), "--yes"],
         "\"event\":\"done\",\"step\":\"stop\"",
@@ -201,7 +209,7 @@ fn not_listed_running_as_member() {
 fn not_listed_running_foreign() {
     let stand = Stand::broken("foreign-single-member", TARGET);
     stand.lab.remove_member(TARGET).unwrap();
-    cured(&stand, EntryState::NotListed, ProcessState::RunningForeign);
+    cured(&stand, EntryState::NotListed, TargetProcess::RunningForeign);
 }
 
 #[test]
@@ -210,11 +218,11 @@ fn not_listed_running_silent() {
     stand.lab.make_follower(TARGET).unwrap();
     docker(&stand, ["kill", "--signal", "STOP", "etcd"]);
     stand.lab.remove_member(TARGET).unwrap();
-    cured(&stand, EntryState::NotListed, ProcessState::RunningSilent);
+    cured(&stand, EntryState::NotListed, TargetProcess::RunningSilent);
 }
 
 pub fn not_listed_crash_looping(stand: &Stand) {
-    cured(stand, EntryState::NotListed, ProcessState::CrashLooping);
+    cured(stand, EntryState::NotListed, TargetProcess::CrashLooping);
 }
 
 #[test]
@@ -223,7 +231,7 @@ fn not_listed_stopped() {
     stand.lab.make_follower(TARGET).unwrap();
     docker(&stand, ["stop", "etcd"]);
     stand.lab.remove_member(TARGET).unwrap();
-    cured(&stand, EntryState::NotListed, ProcessState::Stopped);
+    cured(&stand, EntryState::NotListed, TargetProcess::Stopped);
 }
 
 /// Neither the list nor the engine knows anything of it but the node's name.

@@ -105,11 +105,7 @@ fn writes_to_the_restored_member_before_its_start_are_kept() {
         "pkill -f [k]ubectl-etcd-node-helper || true; systemctl stop etcd",
     );
     incident.play("run-alone n3").unwrap();
-    incident
-        .site
-        .platform
-        .user
-        .expect_replace("resume --yes", 0, &[]);
+    incident.site.platform.user.expect_replace("resume", 0, &[]);
     incident.play("follow").unwrap();
 }
 
@@ -130,7 +126,7 @@ fn writes_to_a_waiting_member_are_listed_before_the_run_is_closed() {
         .shell(Node(2), "pkill -f [k]ubectl-etcd-node-helper || true");
     incident.play("disconnect n2\nrun-alone n3").unwrap();
     let user = &incident.site.platform.user;
-    let text = user.expect_replace("resume --destroyed n2 --yes", 3, &[]);
+    let text = user.expect_replace("resume --destroyed n2", 3, &[]);
     assert_lacks(&incident.site.platform.shell(Node(2), "ls"), "before");
     user.expect(
         &format!("{} --yes", printed_commands(&text).next().unwrap()),

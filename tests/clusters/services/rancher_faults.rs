@@ -392,7 +392,7 @@ fn recover_acknowledged_writes(operator: &Operator) {
         &operator.health()["plan"]["steps"][0],
         "etcd-replace resume",
     );
-    operator.replace("resume --yes", REFUSED, &["must now restore it"]);
+    operator.replace("resume", REFUSED, &["must now restore it"]);
     follow_restore_steps(operator, &steps);
     assert!(!written.acknowledged.is_empty());
     for node in 0..3 {

@@ -166,9 +166,9 @@ fn restore_onto_new_servers(style: Style) {
     let damage = format!("yes | head -c 1M >{}/member/snap/db", style.data_dir());
     operator.shell(node_of_step(operator, &steps).unwrap(), &damage);
     crash_the_reset(operator, &steps);
-    operator.replace("resume --yes", REFUSED, &["server/token is not the one"]);
+    operator.replace("resume", REFUSED, &["server/token is not the one"]);
     change_token(operator, OLD_TOKEN, OLD_TOKEN);
-    let steps = operator.expect(REPLACE, "resume --yes", REFUSED, &["must now restore it"]);
+    let steps = operator.expect(REPLACE, "resume", REFUSED, &["must now restore it"]);
     assert_lacks(&steps, OLD_TOKEN);
     run_restore_steps(operator, &steps);
     etcdctl(operator, 2, "put /after restore");

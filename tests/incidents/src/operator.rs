@@ -211,7 +211,7 @@ impl<S: Site> Incident<S> {
             if let Some(flags) = line.strip_prefix("kubectl etcd-health --ssh ") {
                 self.access = format!("--ssh {flags}");
             }
-            let asks_nothing = [" snapshot", " status", " --yes"]
+            let asks_nothing = [" snapshot", " status", " resume", " --yes"]
                 .iter()
                 .any(|it| line.contains(it));
             if line.contains("etcd-replace ") && !asks_nothing {

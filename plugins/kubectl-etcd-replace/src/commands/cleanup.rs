@@ -25,7 +25,7 @@ Examples:
   kubectl etcd-replace cleanup node-1 --confirm etcd-before-20261122T101530Z";
 
 #[derive(Args)]
-#[command(after_help = EXAMPLES, defer(crate::args::accept_legacy_flags))]
+#[command(after_help = EXAMPLES)]
 pub struct CleanupArgs {
     /// A Kubernetes node, an etcd member's name or id, or its address
     pub name: String,

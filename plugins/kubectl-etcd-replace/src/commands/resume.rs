@@ -30,9 +30,6 @@ pub struct ResumeArgs {
     /// In a recovery with a salvage, state that etcd's authentication was off
     #[arg(long)]
     pub auth_was_off: bool,
-    /// Has no effect, because the run was confirmed when it began
-    #[arg(long, short = 'y', hide = true)]
-    pub yes: bool,
     #[command(flatten)]
     pub programs: ProgramArgs,
     #[command(flatten)]

@@ -17,7 +17,7 @@ Examples:
   kubectl etcd-replace rollback node-1 --ssh ubuntu@10.0.0.1";
 
 #[derive(Args)]
-#[command(after_help = EXAMPLES, defer(crate::args::accept_legacy_flags))]
+#[command(after_help = EXAMPLES)]
 pub struct RollbackArgs {
     /// The member name or run id. Required if several runs are unfinished, or if the run was started on another machine
     pub name: Option<String>,

@@ -11,10 +11,8 @@ pub fn assess(observation: model::Observation) -> Assessment {
     let assessment = diagnosis::rules::assess(observation);
     timer.end(format!("{}: {}", assessment.verdict, assessment.summary));
     for member in &assessment.members {
-        let (name, health) = (&member.label, &member.health);
-        if let Some(start) = &member.start {
-            log::event(format!("member {name}: {health:?}, start: {start:?}"));
-        }
+        let (name, health, start) = (&member.label, &member.health, &member.start);
+        log::event(format!("member {name}: {health:?}, start: {start:?}"));
     }
     for step in &assessment.plan.steps {
         let (kind, members, ids) = (step.kind, &step.members, &step.findings);

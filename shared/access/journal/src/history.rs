@@ -50,9 +50,6 @@ pub struct Run {
     pub last_at: Option<Timestamp>,
     /// The last step that began.
     pub step: Option<StepId>,
-    /// The same as `step` in a recovery. Scripts for earlier releases read this field.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub recovery_step: Option<StepId>,
     /// The furthest step, in the order of [`StepId`], that began here or may have begun on another machine.
     pub furthest: Option<StepId>,
     /// `None` while the run is unfinished.
@@ -239,7 +236,6 @@ impl Run {
 
     fn begin_step(&mut self, step: StepId, member: Option<String>) {
         self.step = Some(step);
-        self.recovery_step = self.step.filter(|_| self.operation == Kind::Recover);
         self.furthest = self.furthest.max(self.step);
         self.begun.push((step, member));
     }

@@ -113,7 +113,7 @@ fn servers_with_the_same_ids_are_kept_apart() {
     site.user.access.clone_from(&engines[0]);
     lab::assert_lacks(&wait_for(&site.user, "healthy", 1, "")["plan"], "resume");
     site.user.expect(
-        &site.user.replace("resume --yes"),
+        &site.user.replace("resume"),
         3,
         &["may be another cluster with the same ids"],
     );

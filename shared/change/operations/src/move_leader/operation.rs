@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use base::error::ShownError;
+use cluster::target;
 use diagnosis::blockers::Candidate;
 use diagnosis::view::{ClusterView, MemberView, Target};
 use engine::journal::{Event, Journal, Outcome, Run, is_in_use, load_runs};
 use engine::{
     Cluster, Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary, Table,
-    target,
 };
 use jiff::Timestamp;
 use member_manager::view::LockHolder;

@@ -48,9 +48,7 @@ pub struct MemberAssessment {
     pub id: Option<MemberId>,
     pub label: String,
     pub health: MemberHealth,
-    /// `None` only in the report of an earlier release.
-    #[serde(default)]
-    pub start: Option<StartSafety>,
+    pub start: StartSafety,
     /// The id of the worst finding about the member.
     pub top_finding: Option<String>,
 }

@@ -37,7 +37,7 @@ pub fn assess(observation: Observation) -> Assessment {
             id: member.observed.id(),
             label: member.label().to_owned(),
             health: member.health.clone(),
-            start: Some(view.start_safety(member)),
+            start: view.start_safety(member),
             top_finding: top_finding(&findings, member.observed),
         })
         .collect();
