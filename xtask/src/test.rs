@@ -105,11 +105,27 @@ fn run_tests(runner: &mut Command) -> Result<ExitCode, ShownError> {
             runner.env_remove(&name);
         }
     }
-    // Property tests draw the same cases at each run, whereas `cargo test` draws others.
+    let directory =
+        tempfile::tempdir().map_err(lab::LabError::file("create", &std::env::temp_dir()))?;
+    let found = directory.path().join("found");
     let status = runner
+        .env(lab::MATCH_VARIABLE, &found)
+        // Property tests draw the same cases at each run, whereas `cargo test` draws others.
         .env("PROPTEST_RNG_SEED", "1")
         .status()
         .map_err(|error| ShownError::failed("cannot start the test runner").caused_by(error))?;
+    if let Ok(cases) = std::env::var(lab::CASES_VARIABLE)
+        && status.success()
+        && !found.exists()
+    {
+        return Err(ShownError::usage(format!(
+            "no selected test has a case that matches {cases:?}"
+        ))
+        .with_hint(format!(
+            "to see the names, run the test without {} and with `--no-capture`",
+            lab::CASES_VARIABLE
+        )));
+    }
     Ok(ExitCode::from(u8::from(!status.success())))
 }
 

@@ -66,7 +66,9 @@ pub use node_helper::HelperSource;
 pub use of_the_machine::OF_THE_MACHINE;
 pub use programs::health_binary;
 pub use run::{Done, Run, search_path};
-pub use sample::{SHARE_VARIABLE, SHARES, is_exhaustive, named, sample, share};
+pub use sample::{
+    CASES_VARIABLE, MATCH_VARIABLE, SHARE_VARIABLE, SHARES, is_exhaustive, named, sample, share,
+};
 pub use scenarios::{STEPS, Scenarios, run_sample};
 pub use shared_lab::SharedLab;
 pub use slow_link::{LinkSpeed, SlowLink, Traffic};

@@ -7,7 +7,9 @@ pub const SHARES: usize = 5;
 /// Names the share, from 1, or `all`.
 pub const SHARE_VARIABLE: &str = "LAB_SHARE";
 /// Selects cases instead, by parts of their names and separated by commas.
-const CASES_VARIABLE: &str = "LAB_CASES";
+pub const CASES_VARIABLE: &str = "LAB_CASES";
+/// Names a file that a test creates if it has such a case. Most tests of a run have none.
+pub const MATCH_VARIABLE: &str = "LAB_CASES_MATCH";
 
 /// Whether the run asks for whole matrices, and for the full size of each seeded test.
 pub fn is_exhaustive() -> bool {
@@ -27,7 +29,11 @@ pub fn sample<T>(cases: impl IntoIterator<Item = T>, name: impl Fn(&T) -> String
 pub fn named<T>(cases: impl IntoIterator<Item = T>, name: impl Fn(&T) -> String) -> Vec<T> {
     let parts = std::env::var(CASES_VARIABLE).unwrap_or_default();
     let is_named = |case: &T| parts.split(',').any(|part| name(case).contains(part));
-    cases.into_iter().filter(is_named).collect()
+    let cases = Vec::from_iter(cases.into_iter().filter(is_named));
+    if let Some(path) = std::env::var_os(MATCH_VARIABLE).filter(|_| !cases.is_empty()) {
+        let _ = std::fs::write(path, "");
+    }
+    cases
 }
 
 /// The share of this run, from 1. Tests that draw their cases use it as a seed.
