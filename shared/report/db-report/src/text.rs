@@ -330,7 +330,7 @@ fn render_lost(out: &mut Output, lost: &LostData, database: &DbReport) {
     }
     if lost.lost_ranges > 0 {
         out.line(&format!(
-            "{} key ranges are unreachable; {} revisions of {} keys in those ranges \
+            "unreachable key ranges: {}; {} revisions of {} keys in those ranges \
              were found in damaged or unlinked pages",
             lost.lost_ranges, lost.found_revisions, lost.found_keys
         ));

@@ -71,7 +71,8 @@ fn talos_finding(view: &ClusterView<'_>) -> Finding {
     ];
     let cause = "the API server responds, but etcd's certificates are only on the machines";
     let mut finding = NEEDS_TALOSCTL.finding(Subject::Access, cause);
-    finding.remedy.caveat = planner::evidence::caveat("", &commands);
+    finding.remedy.caveat =
+        planner::evidence::caveat("", &commands).map(|it| it.trim_start().to_owned());
     finding.with_commands(commands)
 }
 
