@@ -4,6 +4,7 @@
 //! `{"at":"2025-01-01T12:00:00Z","event":"step","step":"stop"}`. A typical run writes `Begun`, then
 //! `Step` and `Done` around each step, and `Finished`. Journals of older releases must stay readable.
 
+use derive_more::Display;
 use jiff::Timestamp;
 use model::MemberId;
 use serde::{Deserialize, Serialize};
@@ -126,8 +127,9 @@ pub enum Event {
     },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Display)]
 #[serde(rename_all = "kebab-case")]
+#[display(rename_all = "kebab-case")]
 pub enum Outcome {
     Replaced,
     Recovered,
@@ -144,35 +146,16 @@ pub enum Outcome {
     /// A step was refused, and the previous state was restored.
     Refused,
     /// The user asked for a rollback, and the previous state was restored.
+    #[display("rolled back")]
     RolledBack,
     /// The run was closed without reaching its goal, and the previous state could not be restored.
     #[serde(rename = "withdrawn")]
+    #[display("withdrawn")]
     ClosedIncomplete,
     /// The run was closed as obsolete: the new member already votes, or the leadership has since moved.
     #[serde(rename = "overtaken")]
+    #[display("overtaken")]
     Obsolete,
     /// The user closed the run without undoing anything.
     Abandoned,
-}
-
-impl std::fmt::Display for Outcome {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.pad(match self {
-            Self::Replaced => "replaced",
-            Self::Recovered => "recovered",
-            Self::Removed => "removed",
-            Self::Defragmented => "defragmented",
-            Self::Raised => "raised",
-            Self::Promoted => "promoted",
-            Self::Moved => "moved",
-            Self::Restarted => "restarted",
-            Self::Stopped => "stopped",
-            Self::Undeleted => "undeleted",
-            Self::Refused => "refused",
-            Self::RolledBack => "rolled back",
-            Self::ClosedIncomplete => "withdrawn",
-            Self::Obsolete => "overtaken",
-            Self::Abandoned => "abandoned",
-        })
-    }
 }

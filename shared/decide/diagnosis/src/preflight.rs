@@ -4,6 +4,7 @@
 
 use std::fmt;
 
+use derive_more::Display;
 use etcd_files::StartCheck;
 use model::{Basis, Break, MemberId, MemberObservation, NodeCheck, Observation};
 use planner::{Hazard, Refusal, RefusalId, StartSafety};
@@ -47,13 +48,17 @@ pub enum Part {
 }
 
 /// From the best to the worst.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Display)]
 #[serde(rename_all = "kebab-case")]
 pub enum Outcome {
+    #[display("would start")]
     WouldStart,
+    #[display("unknown")]
     Unknown,
     /// The start depends on something that cannot be tried, such as a registry.
+    #[display("might not start")]
     MightNotStart,
+    #[display("would not start")]
     WouldNotStart,
 }
 
@@ -344,17 +349,6 @@ fn summary(nodes: &[NodeForecast]) -> Option<String> {
         ),
         _ => "each node may be rebooted, one at a time: every member would start again".to_owned(),
     })
-}
-
-impl fmt::Display for Outcome {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Self::WouldStart => "would start",
-            Self::Unknown => "unknown",
-            Self::MightNotStart => "might not start",
-            Self::WouldNotStart => "would not start",
-        })
-    }
 }
 
 impl fmt::Display for Unchecked {

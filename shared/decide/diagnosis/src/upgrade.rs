@@ -6,11 +6,11 @@
 //! everything, so each result lists what it could not check.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::str::FromStr;
 
 use base::human::pluralize;
 use base::plugin::Plugin;
+use derive_more::Display;
 use etcd_files::{StartCheck, V2Content};
 use model::releases::{flag_removed_in, minimum_before_upgrade_to};
 use model::{EtcdConfig, Version};
@@ -19,7 +19,8 @@ use serde::Serialize;
 use crate::report::{Assessment, Verdict};
 
 /// A minor version whose upgrade requirements are known.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display)]
+#[display("{}.{}", version.major, version.minor)]
 pub struct UpgradeTarget {
     version: Version,
     /// The oldest release that can be upgraded to it.
@@ -42,12 +43,6 @@ impl FromStr for UpgradeTarget {
         };
         let target = text.parse().ok().and_then(known);
         target.ok_or("the supported targets are 3.6 and 3.7")
-    }
-}
-
-impl fmt::Display for UpgradeTarget {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.version.major, self.version.minor)
     }
 }
 

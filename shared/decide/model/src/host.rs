@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use super::{CertificateFacts, MovedManifest, StorageFacts, Termination};
@@ -64,16 +65,11 @@ pub struct HostFacts {
 }
 
 /// A line of a file on a node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Display)]
+#[display("line {line} of {path:?}")]
 pub struct Place {
     pub path: String,
     pub line: usize,
-}
-
-impl std::fmt::Display for Place {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "line {} of {:?}", self.line, self.path)
-    }
 }
 
 /// The settings with which an RKE2 or k3s server would start next.
@@ -175,18 +171,10 @@ pub struct KubeletFacts {
     pub probe_ports: Vec<u16>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Display)]
 #[serde(rename_all = "lowercase")]
+#[display(rename_all = "kebab-case")]
 pub enum CgroupDriver {
     Systemd,
     Cgroupfs,
-}
-
-impl std::fmt::Display for CgroupDriver {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::Systemd => "systemd",
-            Self::Cgroupfs => "cgroupfs",
-        })
-    }
 }

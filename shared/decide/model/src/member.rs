@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use derive_more::Display;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -210,24 +211,16 @@ impl Alarm {
 }
 
 /// Alarm kinds (etcdserverpb.AlarmType).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]
 #[serde(rename_all = "UPPERCASE")]
+#[display(rename_all = "UPPERCASE")]
 pub enum AlarmKind {
     /// The quota is used up.
     NoSpace,
     /// A member's data differs.
     Corrupt,
+    #[display("unknown")]
     Other,
-}
-
-impl std::fmt::Display for AlarmKind {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::NoSpace => "NOSPACE",
-            Self::Corrupt => "CORRUPT",
-            Self::Other => "unknown",
-        })
-    }
 }
 
 /// The hash of the key space at one revision.

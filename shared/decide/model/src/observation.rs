@@ -2,6 +2,7 @@
 
 //! The observation of a whole cluster, and the access method with which it was made.
 
+use derive_more::Display;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -14,10 +15,12 @@ use crate::url::host;
 /// Name and version of the observation's JSON shape.
 pub const OBSERVATION_SCHEMA: &str = "kubectl-etcd/observation/v1";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Display)]
 #[serde(rename_all = "kebab-case")]
+#[display(rename_all = "kebab-case")]
 pub enum Via {
     /// Endpoints from flags or the environment.
+    #[default]
     Endpoints,
     /// A Docker engine's etcd containers.
     Docker,
@@ -35,23 +38,8 @@ pub enum Via {
     ApiHelper,
 }
 
-impl std::fmt::Display for Via {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::Endpoints => "endpoints",
-            Self::Docker => "docker",
-            Self::Local => "local",
-            Self::Ssh => "ssh",
-            Self::Api => "api",
-            Self::ApiPortforward => "api-portforward",
-            Self::ApiExec => "api-exec",
-            Self::ApiHelper => "api-helper",
-        })
-    }
-}
-
 /// How etcd was reached.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct AccessReport {
     pub via: Via,
     /// A description of the endpoints' origin, such as "flags --endpoints" or "docker engine unix:///…".
@@ -105,14 +93,7 @@ impl AccessReport {
         Self {
             via,
             source,
-            distribution: None,
-            from_cache: None,
-            flags: Vec::new(),
-            notes: Vec::new(),
-            without_process: Vec::new(),
-            failed_logins: Vec::new(),
-            reached_nodes: Vec::new(),
-            replaced_cluster: None,
+            ..Self::default()
         }
     }
 
@@ -129,7 +110,7 @@ impl AccessReport {
 }
 
 /// Everything seen of one cluster at one time. The rules read nothing else.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Observation {
     /// [`OBSERVATION_SCHEMA`].
     pub schema: String,

@@ -6,6 +6,7 @@ use std::borrow::Borrow;
 
 use base::plugin::Plugin;
 use base::shell::quote;
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 use crate::{RefusalId, Task};
@@ -37,8 +38,9 @@ pub enum Action {
     Shell,
 }
 
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize, Display)]
 #[serde(from = "String", into = "String")]
+#[display("{line}")]
 pub struct Command {
     action: Action,
     line: String,
@@ -221,12 +223,6 @@ impl<T: AsRef<str> + ?Sized> PartialEq<T> for Command {
 }
 
 impl Eq for Command {}
-
-impl std::fmt::Display for Command {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.pad(&self.line)
-    }
-}
 
 impl std::fmt::Debug for Command {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

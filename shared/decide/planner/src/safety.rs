@@ -2,6 +2,7 @@
 
 //! Whether a member may be started, or reconnected to its peers.
 
+use derive_more::Display;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,38 +19,55 @@ pub enum StartSafety {
     },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Display)]
 #[serde(rename_all = "kebab-case")]
 pub enum Hazard {
+    #[display("it has no data or no write-ahead log, and could form an empty cluster")]
     NoData,
     /// Its disk is not mounted, or its data is in another directory.
+    #[display("it would use the wrong disk or directory")]
     Misplaced,
     /// It would tell its former peers that they were removed.
+    #[display("it was run with --force-new-cluster, and would make the other members exit")]
     Forced,
+    #[display("its data is not that of the listed member")]
     OtherIdentity,
     /// It would apply the leader's entries to a database that may already have them.
+    #[display("its data was restored or created again, so it would crash or serve different data")]
     NewLog,
     /// The majority has gone back to older data.
+    #[display("it has entries that the running members lack, so they may have lost writes")]
     Ahead,
+    #[display("the members hold different data")]
     DataDiffers,
+    #[display("its data is damaged")]
     Damaged,
+    #[display("its data was deleted or moved while it was running")]
     Displaced,
+    #[display("it has force-new-cluster, so it would remove all other members")]
     ForceFlag,
     /// A repair keeps its unit from starting.
+    #[display("its data may have been moved")]
     Blocked,
+    #[display("it is not a member of the running cluster")]
     Outside,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Display)]
 #[serde(tag = "kind", content = "detail", rename_all = "kebab-case")]
 pub enum Doubt {
+    #[display("the files were not checked")]
     FilesUnread,
+    #[display("the log could not be compared with the leader's")]
     LogNotCompared,
     /// Its log fits the leader's, but so does that of an older copy or of a restored member that has run since.
+    #[display("its data was not compared with the cluster's")]
     DataNotCompared,
     /// Its own files look right, but only a comparison of all members' files can confirm that.
+    #[display("no quorum confirms the data")]
     NoQuorum,
     /// Its files may show a restore or a forced start, and no running member can confirm or refute that.
+    #[display("the files may show a restore or a forced start")]
     History,
     Settings(String),
 }
@@ -88,43 +106,5 @@ impl StartSafety {
             self.hazard(),
             Some(NoData | Misplaced | Forced | OtherIdentity | NewLog | Ahead | DataDiffers)
         )
-    }
-}
-
-impl std::fmt::Display for Hazard {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::NoData => "it has no data or no write-ahead log, and could form an empty cluster",
-            Self::Forced => {
-                "it was run with --force-new-cluster, and would make the other members exit"
-            }
-            Self::OtherIdentity => "its data is not that of the listed member",
-            Self::NewLog => {
-                "its data was restored or created again, so it would crash or serve different data"
-            }
-            Self::Ahead => {
-                "it has entries that the running members lack, so they may have lost writes"
-            }
-            Self::DataDiffers => "the members hold different data",
-            Self::Misplaced => "it would use the wrong disk or directory",
-            Self::Damaged => "its data is damaged",
-            Self::Displaced => "its data was deleted or moved while it was running",
-            Self::ForceFlag => "it has force-new-cluster, so it would remove all other members",
-            Self::Blocked => "its data may have been moved",
-            Self::Outside => "it is not a member of the running cluster",
-        })
-    }
-}
-
-impl std::fmt::Display for Doubt {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::FilesUnread => "the files were not checked",
-            Self::LogNotCompared => "the log could not be compared with the leader's",
-            Self::DataNotCompared => "its data was not compared with the cluster's",
-            Self::NoQuorum => "no quorum confirms the data",
-            Self::History => "the files may show a restore or a forced start",
-            Self::Settings(why) => why,
-        })
     }
 }

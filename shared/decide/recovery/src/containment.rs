@@ -9,9 +9,8 @@
 #[cfg(test)]
 mod tests;
 
-use std::fmt;
-
 use base::human::pluralize;
+use derive_more::Display;
 use etcd_files::contents::{Beginning, Condition, Facts, Overlap, RecordOverlap};
 use etcd_files::{BOOTSTRAP_TERM, MemberChange};
 use serde::{Deserialize, Serialize};
@@ -27,14 +26,20 @@ pub enum Containment {
 }
 
 /// A reason to suspect that the member and the kept data have not had one uninterrupted history.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Display)]
 #[serde(rename_all = "kebab-case")]
 pub enum Sign {
+    #[display("it ran as part of a separate cluster")]
     OtherCluster,
+    #[display("a member was started with --force-new-cluster")]
     Forced,
+    #[display("one side was restored or created again")]
     Restored,
+    #[display("one side may have gone back to older files")]
     OlderCopy,
+    #[display("a forced start or a restore may have left it out of the cluster")]
     Unlisted,
+    #[display("either side may be the damaged one")]
     OtherValue,
 }
 
@@ -405,17 +410,4 @@ fn find_sign(
         .into_iter()
         .find_map(|(applies, sign)| applies.then_some(sign))
         .or(circumstances.sign)
-}
-
-impl fmt::Display for Sign {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::OtherCluster => "it ran as part of a separate cluster",
-            Self::Forced => "a member was started with --force-new-cluster",
-            Self::Restored => "one side was restored or created again",
-            Self::OlderCopy => "one side may have gone back to older files",
-            Self::Unlisted => "a forced start or a restore may have left it out of the cluster",
-            Self::OtherValue => "either side may be the damaged one",
-        })
-    }
 }

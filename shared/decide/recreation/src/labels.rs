@@ -2,16 +2,17 @@
 
 //! A label selector in the syntax of `kubectl -l`.
 
-use std::fmt;
 use std::str::FromStr;
 
+use derive_more::Display;
 use kube_objects::Object;
 use serde::{Deserialize, Serialize};
 
 use crate::fields::{LABELS, entry};
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Display)]
 #[serde(try_from = "String", into = "String")]
+#[display("{text}")]
 pub struct LabelSelector {
     text: String,
     requirements: Vec<Requirement>,
@@ -104,12 +105,6 @@ impl TryFrom<String> for LabelSelector {
 impl From<LabelSelector> for String {
     fn from(selector: LabelSelector) -> Self {
         selector.text
-    }
-}
-
-impl fmt::Display for LabelSelector {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.text)
     }
 }
 

@@ -2,10 +2,11 @@
 
 //! Parses etcd's cluster version.
 
-use std::fmt;
+use derive_more::Display;
 
 /// The major and minor version of etcd, which decide the format of its files.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Display)]
+#[display("{_0}.{_1}")]
 pub struct MinorVersion(pub u32, pub u32);
 
 impl MinorVersion {
@@ -21,11 +22,5 @@ impl MinorVersion {
         let text = String::from_utf8_lossy(bytes);
         let (_, node) = text.split_once(r#""Path":"/0/version""#)?;
         Self::parse(node.split_once(r#""Value":""#)?.1.as_bytes())
-    }
-}
-
-impl fmt::Display for MinorVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.0, self.1)
     }
 }

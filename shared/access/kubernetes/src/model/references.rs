@@ -5,11 +5,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use derive_more::Display;
 use k8s_openapi::api::core::v1::{Container, EnvFromSource, EnvVarSource, KeyToPath, Volume};
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Display)]
 pub(crate) enum Source {
+    #[display("ConfigMap {_0}")]
     ConfigMap(String),
+    #[display("Secret {_0}")]
     Secret(String),
 }
 
@@ -20,15 +23,6 @@ pub struct References(pub(crate) BTreeMap<Source, BTreeMap<String, String>>);
 impl fmt::Debug for References {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.0.keys()).finish()
-    }
-}
-
-impl fmt::Display for Source {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::ConfigMap(name) => write!(f, "ConfigMap {name}"),
-            Self::Secret(name) => write!(f, "Secret {name}"),
-        }
     }
 }
 

@@ -3,9 +3,9 @@
 //! Reads the settings of an RKE2 or k3s server from its unit and its configuration files. One type serves
 //! both Rancher distributions, because they share the code that manages etcd. It also finds etcd's settings.
 
-use std::fmt;
 use std::io::{self, ErrorKind};
 
+use derive_more::Display;
 use etcd_api::config::parse_config_file;
 use model::{Distribution, EtcdConfig, QuotaPlace, ServerFacts};
 use serde_json::{Map, Value};
@@ -34,21 +34,13 @@ const RKE2_JOIN_PORT: u16 = 9345;
 const K3S_DEFAULT_JOIN_PORT: u16 = 6443;
 
 /// Where a setting is made. A later variant overrides an earlier one. Files sort by path, their load order.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Display)]
 pub enum SettingSource {
+    #[display("the unit's environment")]
     Environment,
     File(String),
+    #[display("the unit's ExecStart=")]
     Flag,
-}
-
-impl fmt::Display for SettingSource {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Environment => "the unit's environment",
-            Self::File(path) => path,
-            Self::Flag => "the unit's ExecStart=",
-        })
-    }
 }
 
 /// The settings of an RKE2 or k3s server's next start. The type has no `Debug`, as it holds the join token.

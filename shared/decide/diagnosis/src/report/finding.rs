@@ -2,12 +2,13 @@
 
 //! A finding is one problem in a health report, with its evidence and its remedy.
 
+use derive_more::Display;
 use model::MemberId;
 use planner::Remedy;
 use serde::{Deserialize, Serialize};
 
 /// The id of a rule or of a log signature. The signatures are data, so this is not an enum.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display)]
 pub struct FindingId(pub(crate) String);
 
 impl FindingId {
@@ -34,15 +35,12 @@ impl PartialEq<&str> for FindingId {
     }
 }
 
-impl std::fmt::Display for FindingId {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.pad(&self.0)
-    }
-}
-
 /// How bad a finding is. Ordered: the worst is the greatest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Display,
+)]
 #[serde(rename_all = "lowercase")]
+#[display(rename_all = "kebab-case")]
 pub enum Severity {
     /// Does not affect the verdict.
     Info,
@@ -55,41 +53,22 @@ pub enum Severity {
     Critical,
 }
 
-impl std::fmt::Display for Severity {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::Info => "info",
-            Self::Warning => "warning",
-            Self::Degraded => "degraded",
-            Self::Critical => "critical",
-        })
-    }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Display)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
+#[display(rename_all = "kebab-case")]
 pub enum Subject {
     Cluster,
+    #[display("member {name}")]
     Member {
         id: Option<MemberId>,
         name: String,
     },
+    #[display("node {name}")]
     Node {
         name: String,
     },
     /// The way to reach etcd.
     Access,
-}
-
-impl std::fmt::Display for Subject {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Cluster => f.write_str("cluster"),
-            Self::Member { name, .. } => write!(f, "member {name}"),
-            Self::Node { name } => write!(f, "node {name}"),
-            Self::Access => f.write_str("access"),
-        }
-    }
 }
 
 /// An observed fact that supports a finding.

@@ -2,6 +2,7 @@
 
 //! The result of a health check: the verdict, the quorum figures and the findings.
 
+use derive_more::Display;
 use model::{MemberId, Observation};
 use planner::Plan;
 use serde::{Deserialize, Serialize};
@@ -12,8 +13,9 @@ use super::{Finding, MemberAssessment};
 pub const REPORT_SCHEMA: &str = "kubectl-etcd/report/v1";
 
 /// The overall health of a cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]
 #[serde(rename_all = "kebab-case")]
+#[display(rename_all = "kebab-case")]
 pub enum Verdict {
     /// Every member is healthy, and there is no warning.
     Healthy,
@@ -22,21 +24,10 @@ pub enum Verdict {
     /// The cluster works with reduced redundancy or service.
     Degraded,
     /// No quorum: no writes, no linearizable reads.
+    #[display("quorum lost")]
     QuorumLost,
     /// The health could not be determined.
     Unknown,
-}
-
-impl std::fmt::Display for Verdict {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            Self::Healthy => "healthy",
-            Self::Warning => "warning",
-            Self::Degraded => "degraded",
-            Self::QuorumLost => "quorum lost",
-            Self::Unknown => "unknown",
-        })
-    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,12 +5,14 @@
 use std::fmt;
 use std::str::FromStr;
 
+use derive_more::Display;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// The project whose source code contains a log message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Display)]
 #[serde(rename_all = "lowercase")]
+#[display(rename_all = "kebab-case")]
 pub enum Project {
     Etcd,
     Bbolt,
@@ -19,7 +21,8 @@ pub enum Project {
 }
 
 /// A release, such as `etcd 3.4.13`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Display)]
+#[display("{project} {}.{}.{}", version[0], version[1], version[2])]
 pub struct ProjectVersion {
     pub project: Project,
     /// Major, minor, patch.
@@ -31,23 +34,6 @@ pub struct ProjectVersion {
 pub struct VersionRange {
     pub first: ProjectVersion,
     pub last: ProjectVersion,
-}
-
-impl fmt::Display for Project {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Etcd => "etcd",
-            Self::Bbolt => "bbolt",
-            Self::Raft => "raft",
-        })
-    }
-}
-
-impl fmt::Display for ProjectVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [major, minor, patch] = self.version;
-        write!(f, "{} {major}.{minor}.{patch}", self.project)
-    }
 }
 
 impl fmt::Display for VersionRange {
