@@ -21,10 +21,12 @@ use base::retry::RETRY_PAUSE;
 use base::stop_flag::StopFlag;
 use cli::output::Printer;
 use cluster::access::Settings;
+use diagnosis::view::Target;
 use indicatif::ProgressBar;
 use jiff::Timestamp;
 use member_manager::MemberManager;
 use member_manager::view::LockHolder;
+use model::Observation;
 
 use self::lease::Lease;
 use self::peers::Peers;
@@ -49,6 +51,13 @@ impl Environment {
 
     pub fn context(&self, cluster: Cluster, run: Run) -> Context {
         Context::new(cluster, self.options.clone(), self.printer, run)
+    }
+
+    /// The context of a run that may talk to every healthy voter of `observation`.
+    pub fn observed(&self, cluster: Cluster, run: Run, observation: Observation) -> Context {
+        let mut context = self.context(cluster, run);
+        context.adopt(observation, &Target::default());
+        context
     }
 
     /// Returns the unfinished runs of one operation, the newest first.
@@ -79,18 +88,22 @@ impl Environment {
     }
 }
 
-/// The journal, locks and progress display of a run.
+/// The journal, locks, observation and progress display of a run.
 pub struct Context {
     pub cluster: Rc<Cluster>,
     pub options: Options,
     pub printer: Printer,
     pub stop: StopFlag,
+    /// The members as last observed. It has none before the first observation.
+    pub observation: Observation,
+    /// The other run that held the lock in etcd at [`Self::read_lock`].
+    pub foreign_lock: Option<LockHolder>,
     /// Identifies this process in the lock in etcd and in the lock file on the node.
     pub lock_holder: LockHolder,
     /// The node on which the lock file is written. An operation that changes one node sets this.
     pub node: Option<Rc<dyn MemberManager>>,
     pub(crate) progress: Rc<Progress>,
-    /// The members through which the run talks to the cluster. `set_peers` selects them.
+    /// The members through which the run talks to the cluster. `adopt` selects them.
     pub(crate) peers: Peers,
     /// The lease of the lock in etcd.
     pub(crate) lease: Rc<Lease>,
@@ -110,6 +123,7 @@ pub struct Context {
 
     /// If this run is a step of another, the name with which the user resumes that outer run.
     outer_run: Option<String>,
+    observed_at: Option<Instant>,
     run: RefCell<Run>,
     journal: Option<Journal>,
 }
@@ -159,6 +173,8 @@ impl Context {
             options,
             printer,
             stop: StopFlag::default(),
+            observation: Observation::default(),
+            foreign_lock: None,
             node: None,
             peers: Peers::default(),
             lease: Rc::default(),
@@ -170,6 +186,7 @@ impl Context {
             may_have_changed: Cell::default(),
             no_quorum_since: Cell::default(),
             outer_run: None,
+            observed_at: None,
             run: RefCell::new(run),
             journal: None,
         }

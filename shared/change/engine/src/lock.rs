@@ -16,17 +16,10 @@ pub(crate) const TIME_TO_LIVE: Duration = Duration::from_secs(30);
 
 /// Reads the holder with a linearizable read.
 pub async fn holder(client: &EtcdClient) -> Result<Option<LockHolder>, EtcdError> {
-    Ok(client.value(KEY).await?.map(|value| parse_holder(&value)))
-}
-
-/// Parses the key's value. A value that cannot be parsed still counts as a lock.
-fn parse_holder(value: &[u8]) -> LockHolder {
-    serde_json::from_slice(value).unwrap_or_else(|_| LockHolder {
-        run: "unknown".to_owned(),
-        who: "an unknown user".to_owned(),
-        since: "an unknown time".to_owned(),
-        token: String::new(),
-    })
+    Ok(client
+        .value(KEY)
+        .await?
+        .map(|value| LockHolder::parse(&value)))
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -70,7 +63,7 @@ fn find_blocker(
     holder: &LockHolder,
     exited_tokens: &[String],
 ) -> Option<LockHolder> {
-    let current_holder = parse_holder(stored_value?);
+    let current_holder = LockHolder::parse(stored_value?);
     // The key has our own token if the response to an earlier attempt was lost.
     let can_take_over =
         current_holder.token == holder.token || exited_tokens.contains(&current_holder.token);
@@ -84,7 +77,7 @@ pub async fn release(
     let Some(value) = client.value(KEY).await? else {
         return Ok(());
     };
-    if !is_ours(&parse_holder(&value)) {
+    if !is_ours(&LockHolder::parse(&value)) {
         return Ok(());
     }
     let delete = TxnOp::delete(KEY, None);

@@ -243,6 +243,16 @@ impl Leftover {
 pub type ProgressCallback<'a> = &'a dyn Fn(u64, u64) -> bool;
 
 impl LockHolder {
+    /// Reads the key in etcd, or a lock file. One that cannot be parsed still counts as a lock.
+    pub fn parse(bytes: &[u8]) -> Self {
+        serde_json::from_slice(bytes).unwrap_or_else(|_| Self {
+            run: "unknown".to_owned(),
+            who: "an unknown user".to_owned(),
+            since: "an unknown time".to_owned(),
+            token: String::new(),
+        })
+    }
+
     /// The refusal that every other run gets while this one holds the lock in etcd.
     pub fn refusal(&self) -> Refusal {
         let (who, since, run) = (&self.who, &self.since, &self.run);

@@ -46,7 +46,7 @@ pub async fn abandon(
         Ok(observation) => {
             check_not_running(&context, &observation).await?;
             // An empty target excludes no member, so any healthy voter may receive the release.
-            context.set_peers(&observation, &Target::default());
+            context.adopt(observation.clone(), &Target::default());
             // If the release fails, the lock key in etcd expires with its lease.
             let _ = context.release_etcd_lock().await;
             unlock_nodes(&context, &observation).await?

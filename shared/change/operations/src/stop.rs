@@ -4,13 +4,13 @@
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use diagnosis::view::{ClusterView, Target};
+use diagnosis::view::ClusterView;
 use engine::journal::{Outcome, Run};
 use engine::{
     Context, Environment, Failure, Kind, Operation, Report, Step, StepId, StepText, Steps, Summary,
 };
 use member_manager::view::RuntimeState;
-use model::{DataHome, Observation, ProcessKind};
+use model::{DataHome, ProcessKind};
 use planner::{Activity, Refusal, RefusalId};
 use serde_json::json;
 
@@ -32,7 +32,6 @@ const OBSTACLES: [RefusalId; 7] = [
 
 pub struct Stop {
     context: Context,
-    observation: Observation,
     refusals: Vec<Refusal>,
     /// Whether this process, or an earlier one of the run, may have changed the node.
     may_have_changed: bool,
@@ -52,10 +51,8 @@ impl Stop {
         // The lock of an interrupted run would block a new one.
         let mut earlier = environment.unfinished_runs(Kind::Stop)?.into_iter();
         let earlier = earlier.find(|it| it.cluster == run.cluster && it.named == run.named);
-        let mut stop = Self::new(
-            environment.context(cluster, earlier.unwrap_or(run)),
-            observation,
-        );
+        let run = earlier.unwrap_or(run);
+        let mut stop = Self::new(environment.observed(cluster, run, observation));
         match stop.check().await {
             Ok(_) => {}
             Err(Failure::Refused(refusals)) => stop.refusals = refusals,
@@ -71,25 +68,21 @@ impl Stop {
         if !run.cluster.is_empty() {
             run.check_cluster(&observation)?;
         }
-        Ok(Self::new(
-            environment.context(cluster, run.clone()),
-            observation,
-        ))
+        let context = environment.observed(cluster, run.clone(), observation);
+        Ok(Self::new(context))
     }
 
-    fn new(mut context: Context, observation: Observation) -> Self {
-        context.set_peers(&observation, &Target::default());
+    fn new(context: Context) -> Self {
         Self {
             may_have_changed: context.run().begun_at.is_some(),
             context,
-            observation,
             refusals: Vec::new(),
         }
     }
 
     /// Whether the member's pod keeps data inside itself, while its earlier data is on the node.
     fn discards_new_data(&self) -> bool {
-        let view = ClusterView::new(&self.observation);
+        let view = self.context.view();
         nodes::named_member(&view, &self.context.run().named).is_ok_and(|member| {
             view.data_elsewhere(member).is_some()
                 && member.observed.process.as_ref().is_some_and(|it| {
@@ -100,7 +93,7 @@ impl Stop {
 
     /// Refuses unless the member may be stopped, and returns its node.
     async fn check(&self) -> Result<ReachedNode, Failure> {
-        let (context, view) = (&self.context, ClusterView::new(&self.observation));
+        let (context, view) = (&self.context, self.context.view());
         Failure::check_refusals(Vec::from_iter(view.access_refusal()))?;
         let name = context.run().named;
         let member = nodes::named_member(&view, &name)?;
@@ -111,7 +104,7 @@ impl Stop {
             return engine::refuse(lock_file_refusal(holder, &node_view, &context.options));
         }
 
-        let mut observation = self.observation.clone();
+        let mut observation = self.context.observation.clone();
         let position = add_node_facts(
             &mut observation,
             &target,
@@ -174,12 +167,10 @@ impl Step<Stop> for EndProcess {
 
     async fn run(&self, stop: &mut Stop) -> Result<(), Failure> {
         stop.context.lock_locally()?;
-        if ClusterView::new(&stop.observation).quorum.healthy_voters > 0 {
+        if stop.context.view().quorum.healthy_voters > 0 {
             stop.context.lock().await?;
         }
-        stop.observation = stop.context.cluster.observe_fully().await?;
-        stop.context
-            .set_peers(&stop.observation, &Target::default());
+        stop.context.observe_fully().await?;
         let manager = stop.check().await?.manager;
         stop.context.check_before_change().await?;
         stop.may_have_changed = true;
@@ -213,7 +204,7 @@ impl Operation for Stop {
         };
         Summary {
             schema: "kubectl-etcd/stop-plan/v1",
-            cluster_id: ClusterView::new(&self.observation).answering_cluster(),
+            cluster_id: self.context.view().answering_cluster(),
             title: String::from_iter(self.refusals.is_empty().then(|| format!("stop {name}"))),
             facts: vec![("snapshot", snapshot.to_owned())],
             details: json!({ "member": name }),

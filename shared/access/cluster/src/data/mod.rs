@@ -11,5 +11,6 @@ mod stored;
 pub use input::LocalInput;
 pub use members::{Effort, compare_learner};
 pub use remains::MemberRemains;
+pub(crate) use remains::member_files;
 pub use running::{RunningCluster, ServedData, split_node_path};
 pub use stored::StoredData;

@@ -106,7 +106,7 @@ fn compare_with_others(view: &ClusterView<'_>, member: &MemberView<'_>) -> Compa
     }
 }
 
-pub(super) async fn member_files(
+pub(crate) async fn member_files(
     settings: &Settings,
     member: &MemberObservation,
     name: &str,

@@ -10,13 +10,13 @@ use etcd_api::EtcdClient;
 use etcd_files::contents::Location;
 use etcd_files::{Comparison, DatabaseState, read_database_state};
 use futures_util::future::join_all;
-use model::{HostFacts, ListedMember, MemberObservation, Observation};
+use model::{ListedMember, MemberObservation, Observation};
 use tokio::time::timeout;
 
 use super::GrpcSummary;
 use crate::access::Settings;
-use crate::access::source::machine::{listed_member, read_definition};
-use crate::data::{Effort, StoredData, compare_learner};
+use crate::access::source::machine::listed_member;
+use crate::data::{Effort, StoredData, compare_learner, member_files};
 
 /// A check does not wait longer for any of these facts. The operations read them again without a limit.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,7 +35,8 @@ pub(super) async fn add(
     let reads = observation.members.iter_mut().map(async |member| {
         let wants_gap = wants_gap && leader.is_some() && member.id() == leader;
         if (wants_gap || wants_former_voters)
-            && let Some((files, host)) = files_of(member, settings).await
+            && let Some(files) = member_files(settings, member, &member.label).await
+            && let Some(host) = member.process.as_mut().and_then(|it| it.host.as_mut())
         {
             if wants_former_voters {
                 host.former_voters = former_voters(&files).await.unwrap_or_default();
@@ -80,19 +81,6 @@ async fn compare_learners(observation: &mut Observation, responses: &[Arc<GrpcSu
             });
         }
     }
-}
-
-async fn files_of<'m>(
-    member: &'m mut MemberObservation,
-    settings: &Settings,
-) -> Option<(StoredData, &'m mut HostFacts)> {
-    let process = member.process.as_mut()?;
-    let machine = settings.nodes.machine(&process.seen_on)?;
-    let installation = settings.nodes.installation(&process.seen_on);
-    let definition = read_definition(&machine, installation.as_ref(), process).await?;
-    let location = definition.data_on_node().ok()?.location();
-    let files = StoredData::new(&member.label, Some(machine), location);
-    Some((files, process.host.as_mut()?))
 }
 
 /// The longest list of voters in the directories that were set aside.

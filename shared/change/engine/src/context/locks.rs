@@ -41,6 +41,15 @@ impl Context {
         self.lease.id.get().is_some()
     }
 
+    /// An unreadable lock counts as free here, because [`Self::lock`] still has to acquire it.
+    pub async fn read_lock(&mut self) {
+        if self.cluster.etcdctl().is_none() {
+            let holder = self.cluster.lock_holder(&self.observation).await;
+            let run = &self.lock_holder.run;
+            self.foreign_lock = holder.unwrap_or_default().filter(|it| it.run != *run);
+        }
+    }
+
     pub async fn lock(&mut self) -> Result<(), Failure> {
         if !self.is_locked {
             self.acquire_etcd_lock().await?;

@@ -5,6 +5,7 @@
 //! The target is the member that the operation changes. A survivor is any other healthy voter.
 
 use std::cell::Cell;
+use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use base::retry::{RETRY_PAUSE, Retry};
@@ -44,10 +45,20 @@ impl Peers {
 }
 
 impl Context {
-    /// Selects the members to talk to: the healthy voters other than `target`.
-    pub fn set_peers(&mut self, observation: &Observation, target: &Target) {
+    pub fn view(&self) -> ClusterView<'_> {
+        ClusterView::new(&self.observation)
+    }
+
+    /// Whether no more than a few round trips have passed since [`Self::observe`].
+    pub fn has_just_observed(&self) -> bool {
+        self.observed_at
+            .is_some_and(|at| at.elapsed() < Duration::from_secs(2))
+    }
+
+    /// Keeps the observation, and selects the members to talk to: the healthy voters other than `target`.
+    pub fn adopt(&mut self, observation: Observation, target: &Target) {
         // `Candidate` is a view of the cluster that separates the target from the other members.
-        let candidate = Candidate::new(ClusterView::new(observation), target.clone());
+        let candidate = Candidate::new(ClusterView::new(&observation), target.clone());
         let endpoint = |member: &MemberView<'_>| member.observed.endpoint.clone();
         let mut survivors: Vec<_> = candidate.survivors().collect();
         survivors.sort_by_key(|member| {
@@ -60,18 +71,27 @@ impl Context {
             target: target.clone(),
             cluster: observation.cluster_id,
             survivor_endpoints: survivors.into_iter().filter_map(endpoint).collect(),
-            majority_has_leader: majority_leader(observation).is_some(),
+            majority_has_leader: majority_leader(&observation).is_some(),
             other_names: labels(candidate.remaining_members()),
             down_names: labels(candidate.voters_to_bring_back()),
             rotation: self.peers.rotation.clone(),
         };
+        self.observation = observation;
     }
 
     /// Asks the members again. `with_hashes` makes each of them read its whole database.
-    pub async fn observe(&mut self, with_hashes: bool) -> Result<Observation, ShownError> {
+    pub async fn observe(&mut self, with_hashes: bool) -> Result<(), ShownError> {
         let observation = self.observe_after_election(with_hashes).await?;
-        self.set_peers(&observation, &self.peers.target.clone());
-        Ok(observation)
+        self.adopt(observation, &self.peers.target.clone());
+        self.observed_at = Some(Instant::now());
+        Ok(())
+    }
+
+    /// Also finds the members' processes and reads their files again, and waits for no election.
+    pub async fn observe_fully(&mut self) -> Result<(), ShownError> {
+        let observation = self.cluster.observe_fully().await?;
+        self.adopt(observation, &self.peers.target.clone());
+        Ok(())
     }
 
     /// A client of a survivor. Each [`pause`](Self::pause) selects the next survivor.
@@ -109,7 +129,7 @@ impl Context {
     /// If a step failed because the quorum was lost, reports that instead of the symptom.
     pub(crate) async fn explain_if_quorum_lost(&mut self, failure: Failure) -> Failure {
         let error = match failure {
-            // The cluster is unknown before `set_peers`, so there is no quorum to check.
+            // The cluster is unknown before `adopt`, so there is no quorum to check.
             Failure::Failed(error) if self.peers.cluster.is_some() => error,
             other => return other,
         };

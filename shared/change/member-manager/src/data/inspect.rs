@@ -7,7 +7,7 @@ use node_helper::{Command, Kind, Outcome, Reply as _, Stat};
 use planner::RefusalId;
 
 use super::layout::{AsideDir, DataPaths};
-use super::{aside_dir, certificates, names, run_files, tls_files};
+use super::{aside_dir, certificates, names, tls_files};
 use crate::transport::HelperRunner;
 use crate::view::{DataFingerprint, DataView, LockHolder, Obstacle};
 use crate::{NodeError, RunRecord};
@@ -92,7 +92,7 @@ pub async fn inspect(
         }
     }
     let content = |name: &str| lines.content(&paths.in_data_dir(name));
-    inspection.lock = content(names::LOCK_FILE).map(|bytes| run_files::parse_lock(&bytes));
+    inspection.lock = content(names::LOCK_FILE).map(|bytes| LockHolder::parse(&bytes));
     inspection.record =
         content(names::RECORD_FILE).and_then(|bytes| serde_json::from_slice(&bytes).ok());
     Ok(inspection)

@@ -35,7 +35,7 @@ pub async fn write_lock(
     let path = paths.in_data_dir(names::LOCK_FILE);
     let lines = runner.query(Command::read(&path)).await?;
     let bytes = lines.content(&path).unwrap_or_default();
-    let existing = parse_lock(&bytes);
+    let existing = LockHolder::parse(&bytes);
     if existing.run == holder.run {
         // An earlier process of this run left the lock. The caller has checked that the process has exited.
         let written = write(runner, paths, names::LOCK_FILE, holder, IfExists::Replace).await;
@@ -64,16 +64,6 @@ pub async fn create_data_dir(
     runner
         .execute(Command::mkdir(path).then(Command::copy_owner(&parent, path)))
         .await
-}
-
-/// Parses a lock file. One that cannot be parsed still counts as a lock.
-pub(crate) fn parse_lock(bytes: &[u8]) -> LockHolder {
-    serde_json::from_slice(bytes).unwrap_or_else(|_| LockHolder {
-        run: "unknown".to_owned(),
-        who: "an unknown user".to_owned(),
-        since: "an unknown time".to_owned(),
-        ..LockHolder::default()
-    })
 }
 
 pub async fn write_record(

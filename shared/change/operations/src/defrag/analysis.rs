@@ -45,7 +45,10 @@ impl Step<Defrag> for Analyze {
         match report {
             Ok(mut report) => {
                 // A snapshot does not tell where it came from.
-                let (settings, via) = (context.cluster.settings(), defrag.observation.access.via);
+                let (settings, via) = (
+                    context.cluster.settings(),
+                    defrag.context.observation.access.via,
+                );
                 report.context = cluster::top::context_that_was_read(settings, via);
                 let contents = report.contents(&context.options.access_flags);
                 // Print this now, because there is no final report if a later step fails.
@@ -73,7 +76,7 @@ async fn read_usage(defrag: &Defrag) -> Result<top::Report, ShownError> {
     };
     // Use the smallest quota. A resumed run may have raised some since the snapshot, so include the old ones.
     let old_quotas = defrag.quota.changes.iter().map(|change| change.old_bytes);
-    let view = defrag.view();
+    let view = defrag.context.view();
     let quotas = view.voters().filter_map(MemberView::quota_bytes);
     let quota = quotas.chain(old_quotas).min();
     let report = tokio::task::spawn_blocking(move || top::read_file(&path, quota)).await;

@@ -27,7 +27,6 @@ use crate::steps::{ClusterOperation, Lock, MoveLeader, Observe, Snapshot};
 
 pub struct Defrag {
     pub(super) context: Context,
-    pub(super) observation: Observation,
     /// The members to defragment, the leader last.
     pub(super) selected: Vec<SelectedMember>,
     /// Whether the NOSPACE alarm was active when this process began.
@@ -46,8 +45,6 @@ pub struct Defrag {
     resumes_quota_change: bool,
     /// The member whose restart an earlier process did not finish.
     interrupted_restart: Option<Voter>,
-    /// The other run that holds the lock in etcd, if any.
-    foreign_lock: Option<LockHolder>,
     snapshot_stamp: String,
 }
 
@@ -88,8 +85,8 @@ impl Defrag {
             // `old_id` is the journal's field for the member that a run acts on. No id changes here.
             (run.member, run.old_id) = (voter.name.clone(), Some(voter.id));
         }
-        let context = environment.context(cluster, environment.resume_or_begin(run)?);
-        Self::new(context, observation, quota_bytes).await
+        let run = environment.resume_or_begin(run)?;
+        Self::new(environment.observed(cluster, run, observation), quota_bytes).await
     }
 
     pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
@@ -100,25 +97,20 @@ impl Defrag {
             None => connect(&environment, is_member_named).await?,
         };
         run.check_cluster(&observation)?;
-        let context = environment.context(cluster, run.clone());
-        Self::new(context, observation, quota_bytes).await
+        let context = environment.observed(cluster, run.clone(), observation);
+        Self::new(context, quota_bytes).await
     }
 
     /// Selects and measures the members, and checks their nodes if a quota change is yet to begin.
-    async fn new(
-        mut context: Context,
-        observation: Observation,
-        quota_bytes: Option<u64>,
-    ) -> Result<Self, ShownError> {
-        // Allow requests to every healthy voter: an empty target excludes none.
-        context.set_peers(&observation, &Target::default());
-        let (view, run) = (ClusterView::new(&observation), context.run());
-        let quota = QuotaRecord::open(&context, &view, quota_bytes)?;
+    async fn new(mut context: Context, quota_bytes: Option<u64>) -> Result<Self, ShownError> {
+        let quota = QuotaRecord::open(&context, &context.view(), quota_bytes)?;
         let resumes_quota_change = quota.has_changed_a_member();
         if !resumes_quota_change {
             // Take a new snapshot before rewriting the databases. This run's earlier one may be days old.
             context.run_mut().snapshot = None;
         }
+        context.read_lock().await;
+        let (view, observation, run) = (context.view(), &context.observation, context.run());
         let named_member = run.old_id;
         // The restarts follow the defragmentation, so a resumed quota change is already past that step.
         let selected = if resumes_quota_change && named_member.is_none() {
@@ -130,14 +122,9 @@ impl Defrag {
             id: member.id(),
             name: member.label().to_owned(),
             database_bytes: member.database_bytes(),
-            space: MemberDiskSpace::measure(&context, &observation, member).await,
+            space: MemberDiskSpace::measure(&context, observation, member).await,
         }))
         .await;
-        let mut foreign_lock = None;
-        if context.cluster.etcdctl().is_none() {
-            let holder = context.cluster.lock_holder(&observation).await;
-            foreign_lock = holder.unwrap_or_default().filter(|it| it.run != run.run);
-        }
         let mut initial_voters = Vec::new();
         if observation.has_current_list() {
             initial_voters.extend(view.voters().map(|it| (it.id(), it.label().to_owned())));
@@ -150,22 +137,16 @@ impl Defrag {
             interrupted_restart: quota.restarting_member().cloned(),
             resumes_quota_change,
             quota,
-            foreign_lock,
             snapshot_stamp: engine::stamp(jiff::Timestamp::now()),
             not_compared_reason: None,
             selected,
             had_alarm: view.has_nospace_alarm(),
-            observation,
             context,
         };
         if !resumes_quota_change {
             defrag.check_nodes().await.map_err(Failure::into_error)?;
         }
         Ok(defrag)
-    }
-
-    pub(super) fn view(&self) -> ClusterView<'_> {
-        ClusterView::new(&self.observation)
     }
 
     pub(super) fn raises_quota(&self) -> bool {
@@ -193,7 +174,7 @@ impl Defrag {
 
     /// Whether the member gets a larger quota, and a defragmentation would not be worth its pause.
     pub(super) fn only_needs_quota(&self, id: MemberId) -> bool {
-        let view = self.view();
+        let view = self.context.view();
         // `live_share` is the fraction of the data that a compaction keeps.
         let has_little_history = self.contents.as_ref().and_then(Contents::live_share) > Some(0.9);
         let has_little_free_space = view.member(id).is_some_and(|member| !member.may_shrink());
@@ -206,10 +187,11 @@ impl Defrag {
     }
 
     pub(super) async fn recheck_space(&self, members: &[SelectedMember]) -> Result<(), Failure> {
-        let view = self.view();
+        let view = self.context.view();
         let refusals = join_all(members.iter().map(async |member| {
             let current = view.member(member.id)?;
-            let space = MemberDiskSpace::measure(&self.context, &self.observation, current).await;
+            let space =
+                MemberDiskSpace::measure(&self.context, &self.context.observation, current).await;
             let unreadable = space.refusal_if_now_unreadable(member.space, &member.name);
             unreadable.or_else(|| space.refusal(current, self.pending_snapshot_bytes()))
         }));
@@ -222,7 +204,11 @@ impl Defrag {
         if self.uses_etcdctl() || self.context.run().snapshot.is_some() {
             return None;
         }
-        self.view().voters().map(MemberView::database_bytes).max()
+        self.context
+            .view()
+            .voters()
+            .map(MemberView::database_bytes)
+            .max()
     }
 }
 
@@ -353,7 +339,7 @@ impl Operation for Defrag {
 
     /// Refuses if etcd accepts writes and a database no longer fits its old quota.
     fn rollback_refusal(&self) -> Option<Refusal> {
-        let view = self.view();
+        let view = self.context.view();
         let needs_new_quota = self.quota.changes.iter().any(|change| {
             let member = view.member(change.member.id);
             member.is_some_and(|member| member.database_bytes() >= change.old_bytes)
@@ -396,20 +382,22 @@ impl ClusterOperation for Defrag {
     /// During a NOSPACE alarm, the plan has not compared the members' data, and `observe` never does. A member with
     /// wrong data must not become the leader.
     async fn before_transfer(&mut self) -> Result<(), Failure> {
-        if self.view().has_nospace_alarm() && self.observation.hash_revision.is_none() {
-            self.observation = self.context.observe(/* with_hashes */ true).await?;
+        if self.context.view().has_nospace_alarm()
+            && self.context.observation.hash_revision.is_none()
+        {
+            self.context.observe(/* with_hashes */ true).await?;
         }
         Ok(())
     }
 
     fn candidate(&self) -> Candidate<'_> {
-        Candidate::new(self.view(), Target::default())
+        Candidate::new(self.context.view(), Target::default())
     }
 
     /// Returns the reasons not to continue. A member that is restarting for a new quota is expected to be
     /// down, so in that case the only check is whether its restart is safe.
     fn refusals(&self) -> Vec<Refusal> {
-        let view = self.view();
+        let view = self.context.view();
         if let Some(member) = self.quota.restarting_member() {
             return Vec::from_iter(view.restart_blocker(member.id));
         }
@@ -431,7 +419,7 @@ impl ClusterOperation for Defrag {
                 refusal.filter(|refusal| refusal.id != RefusalId::NoSnapshot || !has_changed_data),
             );
         }
-        blockers.extend(self.foreign_lock.as_ref().map(LockHolder::refusal));
+        blockers.extend(self.context.foreign_lock.as_ref().map(LockHolder::refusal));
         let snapshot = self.pending_snapshot_bytes();
         let no_room =
             |member: &SelectedMember| member.space.refusal(view.member(member.id)?, snapshot);
@@ -452,7 +440,7 @@ impl ClusterOperation for Defrag {
     /// Observes the cluster without hashes, because computing one reads the whole database. Steps that need
     /// hashes call `Context::observe` directly.
     async fn observe(&mut self, _with_hashes: bool) -> Result<(), Failure> {
-        self.observation = self.context.observe(/* with_hashes */ false).await?;
+        self.context.observe(/* with_hashes */ false).await?;
         Ok(())
     }
 }

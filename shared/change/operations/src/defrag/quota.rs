@@ -73,7 +73,7 @@ impl Step<Defrag> for RaiseQuota {
         let Self(voter) = self;
         let node = defrag.open_voter_node(voter).await?;
         defrag.recheck().await?;
-        if let Some(blocker) = defrag.view().quota_blocker(defrag.quota.bytes) {
+        if let Some(blocker) = defrag.context.view().quota_blocker(defrag.quota.bytes) {
             return refuse(blocker);
         }
         if self.is_done(defrag) {
@@ -95,7 +95,7 @@ impl Step<Defrag> for RaiseQuota {
 impl Defrag {
     /// The member's quota, if it is healthy and has caught up.
     fn quota_if_ready(&self, id: MemberId) -> Option<u64> {
-        let view = self.view();
+        let view = self.context.view();
         view.member(id)
             .filter(|member| member.health.is_healthy() && !view.is_behind(member))?
             .reported_quota()
@@ -103,17 +103,17 @@ impl Defrag {
 
     /// Refuses further restarts if the data has diverged. An interrupted restart is finished without that check.
     async fn check_data_is_equal(&mut self) -> Result<(), Failure> {
-        if self.view().has_nospace_alarm() {
+        if self.context.view().has_nospace_alarm() {
             return Ok(());
         }
-        self.observation = self.context.observe(/* with_hashes */ true).await?;
-        let mut blockers = self.view().defrag_blockers();
+        self.context.observe(/* with_hashes */ true).await?;
+        let mut blockers = self.context.view().defrag_blockers();
         blockers.retain(|blocker| blocker.id == RefusalId::HashUnequal);
         Failure::check_refusals(blockers)
     }
 
     pub(super) fn was_removed(&self, id: MemberId) -> bool {
-        self.observation.has_current_list() && self.view().member(id).is_none()
+        self.context.observation.has_current_list() && self.context.view().member(id).is_none()
     }
 
     pub(super) async fn move_leader_from(&mut self, id: MemberId) -> Result<(), Failure> {
@@ -144,7 +144,7 @@ impl Defrag {
         }
         let mut sentence =
             "rolled back: each member that this run changed has its previous quota".to_owned();
-        if self.view().has_nospace_alarm() {
+        if self.context.view().has_nospace_alarm() {
             sentence += ", and the NOSPACE alarm is still active";
         }
         Ok((Outcome::RolledBack, sentence))
@@ -160,7 +160,7 @@ impl Defrag {
         self.observe(/* with_hashes */ false).await?;
         // Take the lock in etcd only if there is a quorum, which may be lost until this member starts.
         // One healthy voter proves a quorum, because it has answered a linearizable read.
-        if self.view().quorum.healthy_voters > 0 {
+        if self.context.view().quorum.healthy_voters > 0 {
             let was_locked = self.context.is_locked();
             self.context.lock().await?;
             if !was_locked && direction == Direction::Apply {
@@ -172,7 +172,10 @@ impl Defrag {
             self.check_safe_to_start(&change.member, &node).await?;
             // Observe again, because inspecting the node takes time.
             self.observe(/* with_hashes */ false).await?;
-            self.view().restart_blocker(id).map_or(Ok(()), refuse)?;
+            self.context
+                .view()
+                .restart_blocker(id)
+                .map_or(Ok(()), refuse)?;
             self.move_leader_from(id).await?;
             self.context.check_before_change().await?;
             self.restart(&node, &change, direction).await?;
@@ -216,7 +219,7 @@ impl Defrag {
         };
         self.wait_for_quota(node, &change.member, bytes, min_wait)
             .await?;
-        wait_for_api_server(&self.context, &self.view(), node, before).await
+        wait_for_api_server(&self.context, &self.context.view(), node, before).await
     }
 
     /// Waits for at least `min_wait`, and until the voter is healthy with a quota of `bytes`.

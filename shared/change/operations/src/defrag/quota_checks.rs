@@ -40,8 +40,13 @@ impl Defrag {
         // Without a quorum, there may be no member list, so the process is also looked up by name.
         // With `is_node`, `find` takes `name` for a known node: no match is an empty result, not an error.
         let is_node = true;
-        let by_name = || target::find(&self.observation, name, is_node).ok()?.process;
+        let by_name = || {
+            target::find(&self.context.observation, name, is_node)
+                .ok()?
+                .process
+        };
         let listed_process = self
+            .context
             .view()
             .member(voter.id)
             .and_then(|member| member.observed.process.clone());
@@ -49,7 +54,7 @@ impl Defrag {
             target: voter.target.clone(),
             process: listed_process.or_else(by_name),
         };
-        let request = nodes::open_request(&self.context, &self.observation, &located);
+        let request = nodes::open_request(&self.context, &self.context.observation, &located);
         let may_use_pod = false;
         if let Some(node) = nodes::try_open(&self.context, &request, may_use_pod).await? {
             return Ok(node);
@@ -68,7 +73,11 @@ impl Defrag {
 
     /// Refuses a change that the operator can still make by hand, unlike `unsafe_restart`.
     fn refuse_automatic_change<T>(&self, why: &str) -> Result<T, Failure> {
-        refuse(self.view().cannot_raise_quota(self.quota.bytes, why))
+        refuse(
+            self.context
+                .view()
+                .cannot_raise_quota(self.quota.bytes, why),
+        )
     }
 
     /// Refuses a start that would harm the cluster, or else returns the node's state. The member may be down.
@@ -78,11 +87,12 @@ impl Defrag {
         node: &ReachedNode,
     ) -> Result<NodeView, Failure> {
         let mut observation = match self
+            .context
             .view()
             .member(voter.id)
             .is_some_and(|it| it.health.is_healthy())
         {
-            true => self.observation.clone(),
+            true => self.context.observation.clone(),
             false => self.context.cluster.observe_without_hashes().await?,
         };
         // The edit of the quota is such a setting, and the member manager rejects all others.
@@ -132,7 +142,10 @@ impl Defrag {
         voter: &Voter,
         node: &ReachedNode,
     ) -> Result<NodeView, Failure> {
-        let (node_view, view) = (self.check_safe_to_start(voter, node).await?, self.view());
+        let (node_view, view) = (
+            self.check_safe_to_start(voter, node).await?,
+            self.context.view(),
+        );
         let checked =
             restart::check_return(&self.context, &view, &voter.target, node, &node_view).await;
         let mut refusals = match checked.map_err(Self::to_quota_refusal) {
@@ -164,7 +177,10 @@ impl Defrag {
         voter: &Voter,
         node: &ReachedNode,
     ) -> Result<CheckedChange, Failure> {
-        let (node_view, view) = (self.check_safe_to_restart(voter, node).await?, self.view());
+        let (node_view, view) = (
+            self.check_safe_to_restart(voter, node).await?,
+            self.context.view(),
+        );
         let running_quota = view.member(voter.id).and_then(MemberView::reported_quota);
         let configured_quota = configured_bytes(&node_view.settings);
         let Some(old_bytes) = running_quota.filter(|bytes| Some(*bytes) == configured_quota) else {
@@ -195,7 +211,7 @@ impl Defrag {
     /// Returns the refusals for too little disk space or memory for the new quota. Any that the user
     /// overrode with a flag stay in the list, marked so that `Failure::check_refusals` skips them.
     pub(super) fn capacity_refusals(&self, checked: &CheckedChange) -> Vec<Refusal> {
-        let view = self.view();
+        let view = self.context.view();
         let Some(member) = view.member(checked.change.member.id) else {
             return Vec::new();
         };
@@ -206,7 +222,7 @@ impl Defrag {
     /// Checks every node before the first restart, so that no member restarts if another cannot. The results
     /// go to `checked_changes` and `quota_refusals`.
     pub(super) async fn check_nodes(&mut self) -> Result<(), Failure> {
-        let view = self.view();
+        let view = self.context.view();
         // A blocked cluster is refused anyway, so its nodes need no check.
         if !self.raises_quota() || !view.defrag_blockers().is_empty() {
             return Ok(());

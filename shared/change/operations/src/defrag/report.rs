@@ -25,14 +25,14 @@ fn reclaimable_bytes(member: &MemberView<'_>) -> u64 {
 
 impl Defrag {
     pub(super) fn describe_plan(&self) -> Summary {
-        let (view, cluster) = (self.view(), self.context.run().cluster);
+        let (view, cluster) = (self.context.view(), self.context.run().cluster);
         let refusals = self.refusals();
         let members = Vec::from_iter(view.voters().map(|member| self.plan_json(member)));
         let alarm = ("alarm", "NOSPACE, so etcd rejects writes".to_owned());
         Summary {
             differences: Vec::new(),
             schema: "kubectl-etcd/defrag-plan/v1",
-            cluster_id: self.observation.cluster_id,
+            cluster_id: self.context.observation.cluster_id,
             title: match cluster.as_str() {
                 "" => String::new(), // The cluster id is unknown.
                 id if self.raises_quota() => format!(
@@ -104,7 +104,7 @@ impl Defrag {
     /// Lists the plan's notes on risks and skipped safeguards. A "pause" is the time in which a
     /// member serves nothing because it is being defragmented.
     fn defrag_notes(&self, is_refused: bool) -> Vec<String> {
-        let view = self.view();
+        let view = self.context.view();
         let selected_names = |is_wanted: &dyn Fn(&MemberView<'_>) -> bool| {
             let members = view.voters().filter(|m| self.find_selected(m).is_some());
             Some(labels(members.filter(|m| is_wanted(m)))).filter(|names| !names.is_empty())
@@ -167,7 +167,7 @@ impl Defrag {
     }
 
     pub(super) fn describe_result(&self) -> Report {
-        let view = self.view();
+        let view = self.context.view();
         let schema = "kubectl-etcd/defrag-report/v1";
         let mut report = Report::new(&self.context, schema, Outcome::Defragmented);
         let mut members = Vec::new();
@@ -213,7 +213,7 @@ impl Defrag {
     }
 
     fn quota_notes(&self) -> Vec<String> {
-        let (view, bytes) = (self.view(), self.quota.bytes);
+        let (view, bytes) = (self.context.view(), self.quota.bytes);
         if !self.raises_quota() {
             // A quota was requested, but no voter needs the change.
             let all_have_quota = self.quota.new_quota().is_some() && view.quorum.healthy_voters > 0;
@@ -237,7 +237,7 @@ impl Defrag {
 
     /// Turns `report` into that of a quota change: where each quota is set, and what to do next.
     fn describe_quota(&self, report: &mut Report) {
-        let (view, bytes) = (self.view(), self.quota.bytes);
+        let (view, bytes) = (self.context.view(), self.quota.bytes);
         report.outcome = Outcome::Raised;
         for voter in self.quota.members.iter().filter(|v| self.was_removed(v.id)) {
             let name = &voter.target.name;

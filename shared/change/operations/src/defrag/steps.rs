@@ -35,11 +35,11 @@ impl Step<Defrag> for Compact {
     }
 
     fn is_done(&self, defrag: &Defrag) -> bool {
-        !defrag.view().has_nospace_alarm()
+        !defrag.context.view().has_nospace_alarm()
     }
 
     fn describe(&self, defrag: &Defrag) -> StepText {
-        let revision = defrag.view().revision().unwrap_or_default();
+        let revision = defrag.context.view().revision().unwrap_or_default();
         let effect = format!("Discard the revisions before {revision}. Current values are kept.");
         let arguments = format!("compact --physical {revision}");
         StepText::new(effect, [defrag.candidate().etcdctl(&arguments)])
@@ -47,7 +47,7 @@ impl Step<Defrag> for Compact {
 
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
         defrag.recheck().await?;
-        let view = defrag.view();
+        let view = defrag.context.view();
         let revision = view
             .revision()
             .ok_or_else(|| defrag.context.no_survivor_error())?;
@@ -76,7 +76,7 @@ impl Step<Defrag> for Defragment {
     /// alone do not prove it, because a member reports too little free space after a compaction. The step is
     /// also skipped for a member that only needs the new quota.
     fn is_done(&self, defrag: &Defrag) -> bool {
-        let (view, done) = (defrag.view(), defrag.context.run().done);
+        let (view, done) = (defrag.context.view(), defrag.context.run().done);
         let is_small = view
             .member(self.0.id)
             .is_some_and(|m| !m.may_shrink() && !m.is_nearly_full());
@@ -92,7 +92,11 @@ impl Step<Defrag> for Defragment {
         let SelectedMember { id, name, .. } = &self.0;
         let effect = format!("Defragment {name}{condition}, and wait until it has caught up.");
         let arguments = "--command-timeout=10m defrag";
-        let command = defrag.view().commands().etcdctl(Some(*id), arguments);
+        let command = defrag
+            .context
+            .view()
+            .commands()
+            .etcdctl(Some(*id), arguments);
         StepText::new(effect, [command])
     }
 
@@ -102,7 +106,7 @@ impl Step<Defrag> for Defragment {
         defrag.recheck().await?;
         // An election may have made this member the leader since the plan.
         defrag.move_leader_from(*id).await?;
-        let (context, view) = (&defrag.context, defrag.view());
+        let (context, view) = (&defrag.context, defrag.context.view());
         let member = view
             .member(*id)
             .ok_or_else(|| Failure::failed(format!("{name} is no longer a member")))?;
@@ -124,7 +128,7 @@ impl Step<Defrag> for Defragment {
         let began = Instant::now();
         loop {
             defrag.observe(/* with_hashes */ false).await?;
-            let view = defrag.view();
+            let view = defrag.context.view();
             let member = view.member(*id);
             if member.is_some_and(|m| m.health.is_healthy() && !view.is_behind(m)) {
                 return defrag.context.renew_lock().await;
@@ -149,7 +153,7 @@ impl Step<Defrag> for Disarm {
     }
 
     fn is_done(&self, defrag: &Defrag) -> bool {
-        !defrag.view().has_nospace_alarm()
+        !defrag.context.view().has_nospace_alarm()
     }
 
     fn describe(&self, defrag: &Defrag) -> StepText {
@@ -160,7 +164,7 @@ impl Step<Defrag> for Disarm {
     async fn run(&self, defrag: &mut Defrag) -> Result<(), Failure> {
         defrag.recheck().await?;
         refuse_if_near_quota(defrag)?;
-        let (context, view) = (&defrag.context, defrag.view());
+        let (context, view) = (&defrag.context, defrag.context.view());
         let alarms = view.alarms().into_iter();
         for alarm in alarms.filter(|alarm| alarm.kind == AlarmKind::NoSpace) {
             let client = MaintenanceClient::connect(context, context.survivor_endpoint()?).await?;
@@ -176,7 +180,10 @@ impl Step<Defrag> for Disarm {
 fn refuse_if_near_quota(defrag: &Defrag) -> Result<(), Failure> {
     // Here `old_id` is the only member to defragment, if the user named one.
     let (named_member, contents) = (defrag.context.run().old_id, defrag.contents.as_ref());
-    let refusal = defrag.view().over_quota_refusal(named_member, contents);
+    let refusal = defrag
+        .context
+        .view()
+        .over_quota_refusal(named_member, contents);
     refusal.map_or(Ok(()), refuse)
 }
 
@@ -189,7 +196,7 @@ async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
         m.quota_bytes()
             .is_none_or(|quota| m.database_bytes() < quota / 4)
     };
-    if defrag.view().voters().all(is_far_below_quota) {
+    if defrag.context.view().voters().all(is_far_below_quota) {
         return test_write(&mut defrag.context).await;
     }
     for _ in 0..TEST_WRITE_COUNT {
@@ -197,7 +204,7 @@ async fn test_writes(defrag: &mut Defrag) -> Result<(), Failure> {
         // Wait until the write shows in the database size. etcd commits every 100 ms.
         defrag.context.pause().await?;
         defrag.observe(/* with_hashes */ false).await?;
-        let view = defrag.view();
+        let view = defrag.context.view();
         let is_full = view.voters().any(MemberView::is_at_quota) || view.has_nospace_alarm();
         // A run that clears an alarm must end below 90% of the quota. Any other may end below 100%.
         if defrag.had_alarm || is_full {
@@ -229,7 +236,7 @@ impl Step<Defrag> for Verify {
         // Retry while a healthy voter's hash is missing.
         let mut retry = Retry::for_seconds(COMPARE_SECONDS);
         loop {
-            defrag.observation = defrag.context.observe(/* with_hashes */ true).await?;
+            defrag.context.observe(/* with_hashes */ true).await?;
             if !defrag.candidate().should_compare_again() || !retry.next_attempt() {
                 break;
             }

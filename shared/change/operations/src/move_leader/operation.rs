@@ -14,7 +14,6 @@ use engine::{
     Cluster, Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary, Table,
 };
 use jiff::Timestamp;
-use member_manager::view::LockHolder;
 use model::{Observation, Probe, ProbeErrorKind};
 use planner::{Refusal, RefusalId};
 use serde_json::json;
@@ -36,13 +35,10 @@ pub struct LeadershipTransfer {
     /// Whether this process has requested the transfer. A request from before an interruption does not count,
     /// because its result is unknown.
     pub(super) has_requested: bool,
-    observation: Observation,
     /// The leader when this process began.
     previous_leader: Option<String>,
     /// False if this is a new run and the selected member already leads.
     has_work: bool,
-    /// The other run that holds the lock in etcd, if any.
-    foreign_lock: Option<LockHolder>,
     has_hash_timed_out: bool,
 }
 
@@ -99,26 +95,20 @@ impl LeadershipTransfer {
             Some(interrupted) => interrupted,
             None => environment.resume_or_begin(run)?,
         };
-        let context = environment.context(cluster, run);
-        Self::new(context, observation).await
+        Self::new(environment.observed(cluster, run, observation)).await
     }
 
     pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
         let cluster = environment.cluster().without_helper_pod();
         let observation = cluster.observe_fully().await?;
         run.check_cluster(&observation)?;
-        Self::new(environment.context(cluster, run.clone()), observation).await
+        Self::new(environment.observed(cluster, run.clone(), observation)).await
     }
 
-    async fn new(mut context: Context, observation: Observation) -> Result<Self, ShownError> {
-        // The peers are the healthy voters to send requests to. The empty target excludes none of them.
-        context.set_peers(&observation, &Target::default());
-        let (view, run) = (ClusterView::new(&observation), context.run());
+    async fn new(mut context: Context) -> Result<Self, ShownError> {
+        context.read_lock().await;
+        let (view, run) = (context.view(), context.run());
         let leader = view.current_leader();
-        let lock = match supports_lock(&context) {
-            false => None,
-            true => (context.cluster.lock_holder(&observation).await).unwrap_or_default(),
-        };
         for unfinished in unfinished_transfers(&context)? {
             let record = TransferRecord::load(&unfinished)?;
             if let Some(sentence) = describe_removed_voters(&view, record.as_ref()) {
@@ -133,24 +123,25 @@ impl LeadershipTransfer {
             has_requested: false,
             previous_leader: leader.map(|leader| leader.label().to_owned()),
             has_work: context.has_begun() || leader.map(MemberView::id) != run.old_id,
-            foreign_lock: lock.filter(|holder| holder.run != run.run),
             has_hash_timed_out: false,
-            observation,
             context,
         })
     }
 
-    pub(super) fn view(&self) -> ClusterView<'_> {
-        ClusterView::new(&self.observation)
-    }
-
     fn successor(&self) -> Option<MemberView<'_>> {
-        self.view().member(self.context.run().old_id?).cloned()
+        self.context
+            .view()
+            .member(self.context.run().old_id?)
+            .cloned()
     }
 
     /// Says why the transfer is unnecessary, or may not help.
     fn successor_note(&self) -> Option<String> {
-        let (view, successor, name) = (self.view(), self.successor()?, self.successor_name());
+        let (view, successor, name) = (
+            self.context.view(),
+            self.successor()?,
+            self.successor_name(),
+        );
         if !self.has_work {
             let why = match view.fastest_successor(|_| true) {
                 Some(other) if view.is_slower_than_leader(other) => " and has the fastest disk",
@@ -169,7 +160,7 @@ impl LeadershipTransfer {
     }
 
     fn unhealthy_voter_warnings(&self) -> Vec<String> {
-        let view = self.view();
+        let view = self.context.view();
         let warnings = view.voters().filter_map(|voter| {
             let reason = voter.health.reason()?;
             Some(format!("member {} is unhealthy: {reason}", voter.label()))
@@ -223,7 +214,7 @@ impl Operation for LeadershipTransfer {
     }
 
     fn summary(&self) -> Summary {
-        let (view, name, refusals) = (self.view(), self.successor_name(), self.refusals());
+        let (view, name, refusals) = (self.context.view(), self.successor_name(), self.refusals());
         let leader = view.current_leader().map(MemberView::id);
         let fsync_seconds =
             |member: &MemberView<'_>| view.fsync_time(member).map(|time| time.as_secs_f64());
@@ -250,7 +241,7 @@ impl Operation for LeadershipTransfer {
         }
         Summary {
             schema: "kubectl-etcd/move-leader-plan/v1",
-            cluster_id: self.observation.cluster_id,
+            cluster_id: self.context.observation.cluster_id,
             title: match refusals.is_empty() {
                 true => format!("move the leadership to \"{name}\""),
                 false => String::new(),
@@ -303,9 +294,9 @@ impl Operation for LeadershipTransfer {
     async fn roll_back(&mut self) -> Result<(Outcome, String), Failure> {
         let run = self.context.run();
         let mut result = None;
-        if let Some(to) = run.old_id.filter(|_| self.foreign_lock.is_none()) {
+        if let Some(to) = run.old_id.filter(|_| self.context.foreign_lock.is_none()) {
             // Do not lock a diverged cluster: that writes a key before it is decided whose data is kept.
-            if supports_lock(&self.context) && !self.view().has_diverged() {
+            if supports_lock(&self.context) && !self.context.view().has_diverged() {
                 self.context.lock_for_rollback().await?;
             }
             result = TransferStep { to }.move_back_if_isolated(self).await?;
@@ -354,14 +345,17 @@ impl Operation for LeadershipTransfer {
 #[async_trait(?Send)]
 impl ClusterOperation for LeadershipTransfer {
     fn candidate(&self) -> Candidate<'_> {
-        Candidate::new(self.view(), Target::default())
+        Candidate::new(self.context.view(), Target::default())
     }
 
     fn refusals(&self) -> Vec<Refusal> {
-        let blocker = self.view().leadership_blocker(self.successor().as_ref());
+        let blocker = self
+            .context
+            .view()
+            .leadership_blocker(self.successor().as_ref());
         let mut refusals = Vec::from_iter(blocker);
         if self.has_work
-            && let Some(holder) = &self.foreign_lock
+            && let Some(holder) = &self.context.foreign_lock
         {
             let status = self.context.options.command("status");
             refusals.push(holder.refusal().with_commands([status]));
@@ -373,13 +367,13 @@ impl ClusterOperation for LeadershipTransfer {
     /// the slow cluster. They still request it while the members' hashes differ, because the `HashUnequal`
     /// refusal would otherwise disappear.
     async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure> {
-        let members = self.observation.members.iter();
+        let members = self.context.observation.members.iter();
         let mut hash_errors = members.filter_map(|member| member.hash_kv.error());
         self.has_hash_timed_out |= hash_errors.any(|error| error.kind == ProbeErrorKind::NoAnswer);
         let refusals = self.refusals();
         let data_differs = refusals.iter().any(|r| r.id == RefusalId::HashUnequal);
         let with_hashes = with_hashes && (data_differs || !self.has_hash_timed_out);
-        self.observation = self.context.observe(with_hashes).await?;
+        self.context.observe(with_hashes).await?;
         Ok(())
     }
 }

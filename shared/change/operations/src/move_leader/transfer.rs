@@ -59,7 +59,7 @@ impl Step<LeadershipTransfer> for TransferStep {
     }
 
     fn describe(&self, operation: &LeadershipTransfer) -> StepText {
-        let (view, name) = (operation.view(), operation.successor_name());
+        let (view, name) = (operation.context.view(), operation.successor_name());
         let leader = view.current_leader().map(MemberView::id);
         let arguments = format!("move-leader {}", self.to);
         let effect = format!(
@@ -80,9 +80,10 @@ impl Step<LeadershipTransfer> for TransferStep {
             false => {
                 save_transfer_record(operation)?;
                 operation.has_requested = true;
-                let error = transfer_leadership(&operation.context, &operation.view(), self.to)
-                    .await?
-                    .err();
+                let error =
+                    transfer_leadership(&operation.context, &operation.context.view(), self.to)
+                        .await?
+                        .err();
                 if let Some(denied) = error.as_ref().filter(|it| it.contains("permission denied")) {
                     return engine::refuse(Refusal::not_permitted(denied));
                 }
@@ -127,7 +128,7 @@ impl TransferStep {
 
     /// The name of a voter that was healthy before, and now responds but does not follow the successor.
     fn isolated_voter<'a>(&self, operation: &'a LeadershipTransfer) -> Option<&'a str> {
-        let (view, record) = (operation.view(), operation.record.as_ref()?);
+        let (view, record) = (operation.context.view(), operation.record.as_ref()?);
         let isolated = view.voters().find(|voter| {
             // A voter can know its leader without receiving entries, so it must also be healthy. The previous
             // leader is exempt: it has just reached the successor, and may fail a read merely by being slow.
@@ -153,7 +154,7 @@ impl TransferStep {
         let problem = format!("{isolated} did not follow {successor} as the leader");
         // The previous leader may have been wiped or restored while the run was interrupted.
         operation.observe(/* with_hashes */ true).await?;
-        let view = operation.view();
+        let view = operation.context.view();
         if let Some(blocker) = view.leadership_blocker(view.member(previous)) {
             return Ok(Some(format!(
                 "{problem}, but the leadership was not moved back: {}",
@@ -192,7 +193,8 @@ pub(super) fn describe_removed_voters(
 /// Refuses if a voter has left. A member that was wiped or started with `--force-new-cluster` can lead a
 /// cluster of its own, which would look like a finished transfer.
 fn check_voters_remain(operation: &LeadershipTransfer) -> Result<(), Failure> {
-    let Some(sentence) = describe_removed_voters(&operation.view(), operation.record.as_ref())
+    let Some(sentence) =
+        describe_removed_voters(&operation.context.view(), operation.record.as_ref())
     else {
         return Ok(());
     };

@@ -94,7 +94,8 @@ impl Recovery {
             run,
         );
         context.cluster = Rc::clone(&outer.cluster);
-        let mut recovery = Self::new(context, record, observation)?;
+        context.observation = observation;
+        let mut recovery = Self::new(context, record)?;
         recovery.read_members().await?;
         Ok(recovery)
     }
@@ -165,14 +166,14 @@ impl Recovery {
         )
     }
 
-    async fn observe(context: Context, record: Record) -> Result<Self, ShownError> {
-        let observation = context.cluster.observe_fully().await?;
-        Self::new(context, record, observation)
+    /// Selects no peers, because a recovery takes no lock in etcd and expects no quorum.
+    async fn observe(mut context: Context, record: Record) -> Result<Self, ShownError> {
+        context.observation = context.cluster.observe_fully().await?;
+        Self::new(context, record)
     }
 
-    fn new(context: Context, record: Record, observation: Observation) -> Result<Self, ShownError> {
+    fn new(context: Context, record: Record) -> Result<Self, ShownError> {
         Ok(Self {
-            observation,
             copy_directory: CopyDirectory::create(
                 &context.options.snapshot_dir(),
                 &context.lock_holder.token,

@@ -11,7 +11,6 @@ use base::error::ShownError;
 use engine::journal::Outcome;
 use engine::{Context, Failure, Operation, Report, Step, StepId, StepText, Steps, Summary};
 use etcd_files::DatabaseSummary;
-use model::Observation;
 use planner::Refusal;
 use recovery::Source;
 use salvage::Salvage;
@@ -30,7 +29,6 @@ pub struct Recovery {
     pub(super) record: Record,
     /// The step in which an earlier process was interrupted. `None` in a new run.
     pub(super) resumed_in: Option<StepId>,
-    pub(super) observation: Observation,
     /// Members are only ever appended, because `record` refers to them by position.
     pub(super) members: Vec<Member>,
     pub(super) full_comparisons: Vec<FullComparison>,
@@ -223,7 +221,7 @@ impl Step<Recovery> for Stage {
         let effect = match self {
             Self::Reobserve => "Check what has changed since the interruption.".to_owned(),
             Self::Lock => "Lock every reachable node, and save its configuration.".to_owned(),
-            Self::Stop if diagnosis::view::has_quorum(&recovery.observation) => "Save a snapshot of the working cluster. Then stop every reachable member and keep it from restarting.".to_owned(),
+            Self::Stop if diagnosis::view::has_quorum(&recovery.context.observation) => "Save a snapshot of the working cluster. Then stop every reachable member and keep it from restarting.".to_owned(),
 Self::Stop => "Stop every reachable member and keep it from restarting.".to_owned(),
             Self::Choose => "Read the files again, and check the source.".to_owned(),
             Self::Replay if recovery.salvage.is_some() => {

@@ -95,7 +95,8 @@ impl Recovery {
                         .and_then(|_| self.unchecked_locks_note()),
                 )
                 .chain(
-                    self.observation
+                    self.context
+                        .observation
                         .distribution()
                         .and_then(|it| it.test_note())
                         .filter(|_| self.is_restored_by_operator())
@@ -228,7 +229,7 @@ impl Recovery {
         );
         if *loss != Loss::None
             && !remaining.iter().any(|it| it.0.contains("kubelets"))
-            && self.observation.stateful_set().is_none()
+            && self.context.observation.stateful_set().is_none()
             && !remaining.iter().any(|it| it.0.contains("agents"))
         {
             next.push("On Kubernetes, restart the kubelets so that they stop pods which the restored data does not contain.".to_owned());
@@ -251,7 +252,7 @@ impl Recovery {
             };
             next.extend(crate::undelete::return_commands(
                 &self.context,
-                &self.observation,
+                &self.context.observation,
                 node_of,
             ));
         }

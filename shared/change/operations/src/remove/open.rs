@@ -179,7 +179,7 @@ impl Removal {
 
     /// Builds a removal whose node counts as unreachable until `open_node` has opened it.
     async fn new(mut context: Context, observation: Observation, record: Record) -> Self {
-        context.set_peers(&observation, &record.target);
+        context.adopt(observation.clone(), &record.target);
         let stops_first =
             Candidate::new(ClusterView::new(&observation), record.target.clone()).can_stop_first();
         let mut has_cluster_api = false;

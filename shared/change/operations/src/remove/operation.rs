@@ -208,7 +208,8 @@ impl ClusterOperation for Removal {
         // Skip the hashes for a joining member. Otherwise, it and a voter with different data would block
         // each other's repair.
         let with_hashes = with_hashes && !self.candidate().is_joining();
-        self.state.observation = self.context.observe(with_hashes).await?;
+        self.context.observe(with_hashes).await?;
+        self.state.observation = self.context.observation.clone();
         if let Some(node) = &self.context.node {
             self.state.node = node.observe().await?;
         }

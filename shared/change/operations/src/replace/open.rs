@@ -261,7 +261,7 @@ impl Replacement {
         state
             .foreign_lock
             .take_if(|holder| context.may_take_lock_of(holder));
-        context.set_peers(&state.observation, &state.target);
+        context.adopt(state.observation.clone(), &state.target);
         let run = context.run_mut();
         run.place = node.description();
         if run.begun_at.is_none() {

@@ -147,9 +147,9 @@ impl ClusterOperation for Replacement {
     }
 
     async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure> {
-        let (observation, view) =
-            tokio::join!(self.context.observe(with_hashes), self.node.observe());
-        (self.state.observation, self.state.node) = (observation?, view?);
+        let (observed, view) = tokio::join!(self.context.observe(with_hashes), self.node.observe());
+        observed?;
+        (self.state.observation, self.state.node) = (self.context.observation.clone(), view?);
         self.state.unfinished_run = Some(UnfinishedRun::from_run(&self.context.run()));
         Ok(())
     }

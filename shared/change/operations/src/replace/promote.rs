@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use base::shell::quote;
 use diagnosis::blockers::Candidate;
-use diagnosis::view::{ClusterView, MemberView, Target};
+use diagnosis::view::{MemberView, Target};
 use engine::journal::{Outcome, Run};
 use engine::{
     Cluster, Context, Environment, Failure, Kind, Operation, Report, Step, StepId, StepText, Steps,
@@ -28,11 +28,8 @@ const RETRY_SECONDS: u32 = 30;
 
 pub struct Promotion {
     context: Context,
-    observation: Observation,
     /// The learner, journaled as `Run::old_id`. A later member with the same name is not promoted.
     id: MemberId,
-    /// The other run that holds the lock in etcd, if any.
-    foreign_lock: Option<LockHolder>,
 }
 
 impl Promotion {
@@ -75,16 +72,13 @@ impl Promotion {
         observation: Observation,
         run: Run,
     ) -> Self {
-        // An unreadable lock counts as free here, because the `Lock` step still has to acquire it.
-        let lock = cluster.lock_holder(&observation).await.unwrap_or_default();
         let mut promotion = Self {
             id: run.old_id.unwrap_or_default(),
-            foreign_lock: lock.filter(|holder| holder.run != run.run),
-            context: environment.context(cluster, run),
-            observation,
+            context: environment.observed(cluster, run, observation.clone()),
         };
         let target = promotion.candidate().target;
-        promotion.context.set_peers(&promotion.observation, &target);
+        promotion.context.adopt(observation, &target);
+        promotion.context.read_lock().await;
         promotion
     }
 
@@ -138,7 +132,7 @@ impl Operation for Promotion {
         let run = self.context.run();
         Summary {
             schema: "kubectl-etcd/promote-plan/v1",
-            cluster_id: self.observation.cluster_id,
+            cluster_id: self.context.observation.cluster_id,
             title: format!(
                 "promote the learner \"{}\" ({}) of cluster {}",
                 run.member, self.id, run.cluster
@@ -172,7 +166,7 @@ impl Operation for Promotion {
                 Outcome::Obsolete,
                 "etcd cannot make a voter a learner again",
             ),
-            false if self.observation.has_current_list() => {
+            false if self.context.observation.has_current_list() => {
                 (Outcome::RolledBack, "the member is not a voter")
             }
             false => {
@@ -195,7 +189,7 @@ impl Operation for Promotion {
 
     fn report(&self) -> Result<Report, ShownError> {
         let schema = "kubectl-etcd/promote-report/v1";
-        let view = ClusterView::new(&self.observation);
+        let view = self.context.view();
         let result = match view.compare_healthy_voters() {
             Comparison::Agrees => "it is a healthy voting member".to_owned(),
             Comparison::Differs(_) | Comparison::NotCompared(_) => {
@@ -213,7 +207,7 @@ impl Operation for Promotion {
 #[async_trait(?Send)]
 impl ClusterOperation for Promotion {
     fn candidate(&self) -> Candidate<'_> {
-        let view = ClusterView::new(&self.observation);
+        let view = self.context.view();
         let target = match view.member(self.id) {
             Some(member) => Target::new(member.listed(), None),
             None => Target {
@@ -226,12 +220,12 @@ impl ClusterOperation for Promotion {
 
     fn refusals(&self) -> Vec<Refusal> {
         let mut blockers = self.candidate().promotion_blockers();
-        blockers.extend(self.foreign_lock.as_ref().map(LockHolder::refusal));
+        blockers.extend(self.context.foreign_lock.as_ref().map(LockHolder::refusal));
         self.context.options.mark_overridden(blockers)
     }
 
     async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure> {
-        self.observation = self.context.observe(with_hashes).await?;
+        self.context.observe(with_hashes).await?;
         Ok(())
     }
 }
@@ -305,7 +299,7 @@ pub(crate) async fn request_promotion(
     context.check_before_change().await?;
     let leader = candidate.leader();
     let client = match candidate.survivors().find(|m| Some(m.id()) == leader) {
-        Some(leader) => context.cluster.client(leader.endpoint()).await?,
+        Some(leader) => context.cluster.recent_client(leader.endpoint()).await?,
         None => context.survivor_client().await?,
     };
     Ok(client.member_promote(id).await.map(drop)?)

@@ -14,7 +14,6 @@ use engine::{
 };
 use etcd_files::Comparison;
 use member_manager::view::NodeView;
-use model::Observation;
 use planner::{Activity, Command, Refusal, RefusalId};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -49,7 +48,6 @@ pub struct Record {
 
 pub struct Restart {
     pub(super) context: Context,
-    pub(super) observation: Observation,
     pub(super) record: Record,
     pub(super) comparison: Option<checks::Comparison>,
     /// When the members were last checked, if none has been started since.
@@ -90,7 +88,7 @@ impl Restart {
                 return Self::reopen(environment, &earlier).await;
             }
         }
-        let mut restart = Self::new(environment.context(cluster, run), observation, record);
+        let mut restart = Self::new(environment.observed(cluster, run, observation), record);
         restart.check_all().await?;
         Ok(restart)
     }
@@ -98,18 +96,13 @@ impl Restart {
     pub(crate) async fn reopen(environment: Environment, run: &Run) -> Result<Self, ShownError> {
         let cluster = environment.cluster().without_helper_pod();
         let observation = cluster.observe_fully().await?;
-        Ok(Self::new(
-            environment.context(cluster, run.clone()),
-            observation,
-            run.read_json(FILE)?,
-        ))
+        let context = environment.observed(cluster, run.clone(), observation);
+        Ok(Self::new(context, run.read_json(FILE)?))
     }
 
-    fn new(mut context: Context, observation: Observation, record: Record) -> Self {
-        context.set_peers(&observation, &Target::default());
+    fn new(context: Context, record: Record) -> Self {
         Self {
             context,
-            observation,
             record,
             comparison: None,
             checked_at: Some(Instant::now()),
@@ -120,13 +113,10 @@ impl Restart {
         }
     }
 
-    pub(super) fn view(&self) -> ClusterView<'_> {
-        ClusterView::new(&self.observation)
-    }
-
     /// Checks every member before the first change, so that none is restarted if another cannot be.
     async fn check_all(&mut self) -> Result<(), ShownError> {
-        let view = ClusterView::new(&self.observation);
+        self.context.read_lock().await;
+        let view = self.context.view();
         self.refusals.extend(view.access_refusal());
         // The starts change what the quorum allows, so later restarts are checked when their turn comes.
         let first = self
@@ -136,15 +126,7 @@ impl Restart {
             .filter(|_| self.record.start.is_empty());
         self.refusals
             .extend(first.and_then(|it| view.interruption_blocker(view.member_of(it)?)));
-        let holder = match self.context.cluster.etcdctl() {
-            None => self
-                .context
-                .cluster
-                .lock_holder(&self.observation)
-                .await
-                .unwrap_or_default(),
-            Some(_) => None,
-        };
+        let holder = self.context.foreign_lock.as_ref();
         let holder = holder
             .filter(|it| !self.record.restart.is_empty() || !self.context.may_take_lock_of(it));
         self.refusals.extend(holder.map(|it| it.refusal()));
@@ -174,7 +156,7 @@ impl Restart {
     /// The procedure for a wrapper script covers every member, so it is printed once. The `repair` in its middle
     /// would restart no healthy member, so this restart takes its place.
     fn adapt_wrapper_procedure(&mut self) {
-        let repair = self.view().commands().repair_command();
+        let repair = self.context.view().commands().repair_command();
         let names = base::shell::join(self.record.members().map(|it| it.name.as_str()));
         let mut restart = Some(self.context.options.command(&format!("restart {names}")));
         self.refusals.retain_mut(|refusal| {
@@ -188,10 +170,7 @@ impl Restart {
 
     /// Refuses if the members to start would form a quorum without the one that has the newest log.
     fn put_newest_first(&mut self) -> Option<Refusal> {
-        let (comparison, view) = (
-            self.comparison.as_ref()?,
-            ClusterView::new(&self.observation),
-        );
+        let (comparison, view) = (self.comparison.as_ref()?, self.context.view());
         let (newest, start) = (comparison.needed_first.as_ref()?, &mut self.record.start);
         let is_newest = |it: &Target| it.has_any_peer_url(&newest.peer_urls);
         start.sort_by_key(|it| !is_newest(it));
@@ -224,7 +203,7 @@ impl Restart {
     }
 
     pub(super) async fn open_node(&self, target: &Target) -> Result<ReachedNode, Failure> {
-        nodes::open(&self.context, &self.view(), target).await
+        nodes::open(&self.context, &self.context.view(), target).await
     }
 
     pub(super) async fn check_member(
@@ -239,7 +218,7 @@ impl Restart {
         let node = self.open_node(target).await?;
         let node_view = check_start(
             &self.context,
-            self.observation.clone(),
+            self.context.observation.clone(),
             target,
             &node,
             &mut self.comparison,
@@ -251,7 +230,7 @@ impl Restart {
             .filter(|it| OBSTACLES.contains(&it.refusal));
         Failure::check_refusals(obstacles.map(obstacle_refusal).collect())?;
 
-        let view = ClusterView::new(&self.observation);
+        let view = self.context.view();
         if view
             .member_of(target)
             .is_some_and(|it| is_running(&view, it))
@@ -281,7 +260,7 @@ impl Restart {
 
     /// Prints systemd's own command for a unit that cannot be managed, if the member's files allow a start.
     fn with_manual_start(&self, target: &Target, mut failure: Failure) -> Failure {
-        let view = self.view();
+        let view = self.context.view();
         if let Failure::Refused(refusals) = &mut failure
             && let [refusal] = &mut refusals[..]
             && refusal.id == RefusalId::UnitNotUnderstood
@@ -369,7 +348,7 @@ impl Operation for Restart {
     }
 
     fn summary(&self) -> Summary {
-        let (view, names) = (self.view(), self.record.names());
+        let (view, names) = (self.context.view(), self.record.names());
         let verb = if self.record.restart.is_empty() {
             "start"
         } else {
@@ -457,7 +436,7 @@ impl Operation for Restart {
     }
 
     fn report(&self) -> Result<Report, ShownError> {
-        let (view, names) = (self.view(), self.record.names());
+        let (view, names) = (self.context.view(), self.record.names());
         let mut report = Report::new(
             &self.context,
             "kubectl-etcd/restart-report/v1",
@@ -493,7 +472,7 @@ impl Operation for Restart {
 #[async_trait(?Send)]
 impl ClusterOperation for Restart {
     fn candidate(&self) -> Candidate<'_> {
-        Candidate::new(self.view(), Target::default())
+        Candidate::new(self.context.view(), Target::default())
     }
 
     fn refusals(&self) -> Vec<Refusal> {
@@ -501,9 +480,8 @@ impl ClusterOperation for Restart {
     }
 
     async fn observe(&mut self, with_hashes: bool) -> Result<(), Failure> {
-        self.observation = self.context.cluster.observe_members(with_hashes).await?;
-        self.context
-            .set_peers(&self.observation, &Target::default());
+        let observation = self.context.cluster.observe_members(with_hashes).await?;
+        self.context.adopt(observation, &Target::default());
         Ok(())
     }
 }

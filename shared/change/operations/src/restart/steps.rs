@@ -88,7 +88,11 @@ impl Step<Restart> for Start {
         if is_running {
             restart.check_interruption(&self.target).await?;
             let transfer = MoveLeader {
-                from: restart.view().member_of(&self.target).map(|it| it.id()),
+                from: restart
+                    .context
+                    .view()
+                    .member_of(&self.target)
+                    .map(|it| it.id()),
             };
             if !transfer.is_done(restart) {
                 transfer.run(restart).await?;
@@ -97,7 +101,7 @@ impl Step<Restart> for Start {
         }
         restart.context.check_before_change().await?;
         restart.checked_at = None;
-        restart.revision = revision_of(&restart.view(), &self.target);
+        restart.revision = revision_of(&restart.context.view(), &self.target);
         match definition_with_lost_policy(restart, &self.target, &*node.manager).await? {
             Some(saved) => node.manager.start(&saved).await?,
             None => node.manager.restart().await?,
@@ -158,7 +162,7 @@ impl Step<Restart> for Wait {
         let cause = loop {
             let pending = node.manager.pending_start().await?;
             restart.observe(/* with_hashes */ false).await?;
-            let view = restart.view();
+            let view = restart.context.view();
             if let Some(text) = &pending {
                 progress.set_message(text.clone());
             } else if view
@@ -203,7 +207,7 @@ impl Step<Restart> for Wait {
             sentence,
             "No further member was restarted. Check the cluster.",
         );
-        refuse(refusal.with_commands([restart.view().commands().health_command()]))
+        refuse(refusal.with_commands([restart.context.view().commands().health_command()]))
     }
 }
 
@@ -220,7 +224,7 @@ impl Step<Restart> for Verify {
     }
 
     async fn run(&self, restart: &mut Restart) -> Result<(), Failure> {
-        if restart.view().quorum.healthy_voters == 0 {
+        if restart.context.view().quorum.healthy_voters == 0 {
             return Ok(());
         }
         // A member that has just started can still be behind the last compaction.
@@ -245,7 +249,7 @@ impl Step<Restart> for Verify {
 
 impl Restart {
     fn is_running(&self, target: &Target) -> bool {
-        let view = self.view();
+        let view = self.context.view();
         view.member_of(target)
             .is_some_and(|it| is_running(&view, it))
     }
@@ -258,18 +262,19 @@ impl Restart {
             None => self.comparison.is_some(),
         };
         if !is_current {
-            self.observation = self.context.cluster.observe_fully().await?;
-            self.context
-                .set_peers(&self.observation, &Target::default());
+            self.context.observe_fully().await?;
             self.comparison = None;
         }
-        Ok(self.context.run().check_cluster(&self.observation)?)
+        Ok(self
+            .context
+            .run()
+            .check_cluster(&self.context.observation)?)
     }
 
     async fn lock(&mut self) -> Result<(), Failure> {
         self.context.lock_locally()?;
         // Without a quorum, the comparison of the files has checked every node for a lock.
-        if self.view().quorum.healthy_voters > 0 && !self.context.is_locked() {
+        if self.context.view().quorum.healthy_voters > 0 && !self.context.is_locked() {
             self.context.lock().await?;
             check_other_locks(&self.context, &self.candidate()).await?;
         }
@@ -281,7 +286,7 @@ impl Restart {
         mismatch.map_or(Ok(()), refuse)?;
         engine::poll(self, SETTLE_SECONDS, async |restart| {
             restart.observe(/* with_hashes */ false).await?;
-            let view = restart.view();
+            let view = restart.context.view();
             let member = view
                 .member_of(target)
                 .ok_or_else(|| Failure::failed(format!("{} is no longer a member", target.name)))?;
@@ -299,7 +304,7 @@ async fn definition_with_lost_policy(
     target: &Target,
     node: &dyn MemberManager,
 ) -> Result<Option<MemberDefinition>, Failure> {
-    let view = restart.view();
+    let view = restart.context.view();
     if let Some(process) = view
         .member_of(target)
         .and_then(|it| it.observed.process.as_ref())

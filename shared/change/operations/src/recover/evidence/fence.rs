@@ -33,7 +33,7 @@ impl Recovery {
     /// A recovery calls this twice: with `None`, and then with what the members' files show. The
     /// first call lets a suspected split or a `--source` pass, so that the files can decide.
     pub(crate) fn check_quorum_is_lost(&self, evidence: Option<&Evidence>) -> Result<(), Failure> {
-        let view = ClusterView::new(&self.observation);
+        let view = self.context.view();
         let may_be_split = match evidence {
             Some(evidence) => evidence.is_split(),
             None => {
@@ -44,7 +44,7 @@ impl Recovery {
         };
         // A single voter that has moved has a quorum, but a recovery may re-create it at its new address.
         let has_moved_alone = view.quorum.voters == 1 && view.have_all_moved();
-        if !has_quorum(&self.observation)
+        if !has_quorum(&self.context.observation)
             || may_be_split
             || has_moved_alone
             || self.record.choices.overwrite
@@ -198,7 +198,7 @@ impl Recovery {
     /// Checks whether a member responds. Uses the observation if it includes the member, and otherwise
     /// connects to the member's ports.
     async fn probe(&self, member: &Member) -> Response {
-        if let Some(observed) = member.find_in(&self.observation) {
+        if let Some(observed) = member.find_in(&self.context.observation) {
             // A member that demands a login but cannot process one is running too.
             let is_running = observed.answered()
                 || observed.cannot_serve_login()

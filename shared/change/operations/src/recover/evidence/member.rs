@@ -96,7 +96,7 @@ impl Node {
 impl Member {
     /// Connects to the member's node. If that is unreachable, the result has no `node`.
     pub async fn open(recovery: &Recovery, mut record: MemberRecord) -> Result<Self, ShownError> {
-        let observation = &recovery.observation;
+        let observation = &recovery.context.observation;
         let Some(url) = record.target.peer_urls.first() else {
             return Ok(Self {
                 record,

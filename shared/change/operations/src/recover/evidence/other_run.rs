@@ -59,7 +59,7 @@ impl Recovery {
     fn can_begin_again(&self) -> bool {
         // Up to `Lock`, missing locks prove nothing, because this run may not have taken them yet.
         let is_at_first_step = self.record.step <= StepId::Lock;
-        let is_still_needed = !has_quorum(&self.observation);
+        let is_still_needed = !has_quorum(&self.context.observation);
         is_at_first_step || (is_still_needed && self.record.step < StepId::Swap)
     }
 

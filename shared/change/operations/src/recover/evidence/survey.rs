@@ -5,7 +5,7 @@
 //! A member's `workspace` is the access to the files on its node. It is `None` if they cannot be read.
 
 use base::error::ShownError;
-use diagnosis::view::{ClusterView, Target, has_quorum};
+use diagnosis::view::{Target, has_quorum};
 use engine::Failure;
 use engine::journal::load_runs;
 use etcd_files::{AlarmKind, Comparison, DatabaseSummary, Ending, Identity, LogSummary};
@@ -77,11 +77,12 @@ impl Recovery {
     /// Returns the members that the observation shows, and that are not yet in `self.members`.
     fn unread_observed_members(&self) -> Vec<ListedMember> {
         let mut unread = self.observed_list();
-        let cluster = ClusterView::new(&self.observation);
+        let cluster = self.context.view();
         // A restore or `--force-new-cluster` drops members from the list. That may have happened if the
         // cluster has a quorum although it needs a recovery, has differing data, or has a single voter.
-        let may_have_dropped_members =
-            has_quorum(&self.observation) || cluster.has_diverged() || cluster.quorum.voters == 1;
+        let may_have_dropped_members = has_quorum(&self.context.observation)
+            || cluster.has_diverged()
+            || cluster.quorum.voters == 1;
         if may_have_dropped_members {
             // Also read the data of the nodes that are configured for this cluster, but are not listed.
             let source = self.record.choices.source_parts().map(|it| it.0);
@@ -132,11 +133,11 @@ impl Recovery {
     /// Returns the observed member list. If the members were restored separately, each lists only itself, so
     /// the list is built from their settings instead.
     fn observed_list(&self) -> Vec<ListedMember> {
-        let configured_members = ClusterView::new(&self.observation).members_to_reunite();
+        let configured_members = self.context.view().members_to_reunite();
         if !configured_members.is_empty() {
             return configured_members;
         }
-        let listed = self.observation.listed();
+        let listed = self.context.observation.listed();
         listed
             .map(|(entry, observed)| with_advertised_urls(entry, observed))
             .collect()
@@ -207,7 +208,7 @@ impl Recovery {
             members: members.collect(),
             snapshot: self.snapshot_summary.as_ref().and_then(database_facts),
             salvage: self.salvage_facts(),
-            live_list: match self.observation.list_source {
+            live_list: match self.context.observation.list_source {
                 // A member without a quorum still serves its own copy of the member list. Use only that,
                 // because a list from a configuration or from the cache may be wrong.
                 ListSource::Serializable { .. } => self.observed_list(),
@@ -295,7 +296,7 @@ impl Recovery {
         let files = &member.files;
         let node = member.node.as_ref().map(|node| &node.view);
         let has_flag = |flag| node.is_some_and(|node| node.settings.is_true(flag));
-        let observed = member.find_in(&self.observation);
+        let observed = member.find_in(&self.context.observation);
         let status = observed.and_then(|observed| observed.status.value());
         let listed = observed.and_then(|observed| observed.listed.as_ref());
         // The configured and the listed peer URLs can differ, so include both.

@@ -40,9 +40,13 @@ impl Recovery {
         let runs = interrupted_replacements(&self.context.options).into_iter();
         let targets = runs.filter_map(|run| {
             Some(
-                target::find(&self.observation, &run.member, /* is_node */ false)
-                    .ok()?
-                    .target,
+                target::find(
+                    &self.context.observation,
+                    &run.member,
+                    /* is_node */ false,
+                )
+                .ok()?
+                .target,
             )
         });
         targets.map(|it| ListedMember {

@@ -301,7 +301,7 @@ impl Recovery {
     pub(crate) fn endpoint_of(&self, member: &Member) -> Result<Endpoint, ShownError> {
         let mut url = member.record.target.client_urls.first();
         if let Some(observed) = member
-            .find_in(&self.observation)
+            .find_in(&self.context.observation)
             .filter(|_| self.record.prepared.is_none())
         {
             let entry = observed.listed.as_ref();

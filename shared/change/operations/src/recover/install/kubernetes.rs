@@ -177,7 +177,7 @@ impl Recovery {
         Ok(if readable.is_empty() {
             format!(
                 "not verified through an API server. Run `{}`",
-                Commands(&self.observation).kubectl("get secrets --all-namespaces")
+                Commands(&self.context.observation).kubectl("get secrets --all-namespaces")
             )
         } else {
             format!("readable through the API server on {}", readable.join(", "))

@@ -41,13 +41,13 @@ impl Recovery {
         let Some(change) = change.filter(|_| !servers.found.is_empty()) else {
             return Ok(Vec::new());
         };
-        let (commands, mut steps) = (Commands(&self.observation), Vec::new());
-        if self.observation.distribution() == Some(Distribution::Kubeadm) {
+        let (commands, mut steps) = (Commands(&self.context.observation), Vec::new());
+        if self.context.observation.distribution() == Some(Distribution::Kubeadm) {
             let members = self
                 .members
                 .iter()
                 .filter(|it| it.node.is_some())
-                .filter_map(|it| it.find_in(&self.observation));
+                .filter_map(|it| it.find_in(&self.context.observation));
             steps.extend(step(
                 "Restart the kubelets, also on the workers, so that they register and stop the pods that the backup lacks",
                 members.map(|it| commands.on_member(it, "systemctl restart kubelet")),
@@ -104,8 +104,11 @@ impl Recovery {
 
     /// After a restore, the operator's kubeconfig for RKE2 or k3s may have the wrong CA.
     fn kubectl(&self, words: &str) -> String {
-        let (commands, first) = (Commands(&self.observation), self.first_member());
-        let Some((server, observed)) = first.server.as_ref().zip(first.find_in(&self.observation))
+        let (commands, first) = (Commands(&self.context.observation), self.first_member());
+        let Some((server, observed)) = first
+            .server
+            .as_ref()
+            .zip(first.find_in(&self.context.observation))
         else {
             let settings = self.context.cluster.settings();
             return match settings.has_nodes_of_context.get() {

@@ -85,7 +85,7 @@ impl Recovery {
 
     /// Whether the first member's node was not reached, and its client and peer ports did not respond.
     fn is_first_unreachable(&self) -> bool {
-        let observed = self.first_member().find_in(&self.observation);
+        let observed = self.first_member().find_in(&self.context.observation);
         let responds = observed.is_some_and(|it| it.answered() || it.peer_tls.value().is_some());
         self.first_member().node.is_none() && !responds
     }

@@ -8,7 +8,6 @@ use node_helper::Command;
 use std::path::PathBuf;
 
 use base::error::ShownError;
-use diagnosis::view::ClusterView;
 use engine::journal::{Event, Journal};
 use engine::{Failure, StepId};
 use futures_util::future::join_all;
@@ -74,7 +73,7 @@ impl Recovery {
             // A resumed run keeps the saved definition, because stopping the member may have changed it.
             if self.saved_definition(position)?.is_none() {
                 let mut definition = node.manager.definition(&self.start_settings(node)).await?;
-                let view = ClusterView::new(&self.observation);
+                let view = self.context.view();
                 let member = view.member_of(&self.members[position].record.target);
                 // A rollback uses these to avoid starting etcd on data that was deleted, moved or replaced.
                 definition.had_displaced_data =
@@ -92,7 +91,7 @@ impl Recovery {
     pub(crate) async fn stop(&mut self) -> Result<(), Failure> {
         let with_hashes = false;
         // Observe again, because the quorum may have returned while the user was reading the plan.
-        self.observation = match self.evidence()?.is_split() {
+        self.context.observation = match self.evidence()?.is_split() {
             // Include HashKV, which may be the only sign that the running members have different data.
             true => self.context.cluster.observe_fully().await?,
             false => self.context.cluster.observe_members(with_hashes).await?,
@@ -100,7 +99,7 @@ impl Recovery {
         let evidence = self.evidence()?;
         self.check_quorum_is_lost(Some(&evidence))?;
         self.check_unreached_are_silent().await?;
-        let view = ClusterView::new(&self.observation);
+        let view = self.context.view();
         if let Some(voter) = view
             .voters()
             .find(|voter| voter.health.is_healthy() && !view.has_wrong_data(voter.id()))
@@ -120,7 +119,7 @@ impl Recovery {
             let member = &self.members[position];
             if candidate.live.is_some()
                 && member.files.database().is_none()
-                && let Some(observed) = member.find_in(&self.observation)
+                && let Some(observed) = member.find_in(&self.context.observation)
                 && let Some(endpoint) = &observed.endpoint
             {
                 let path = self.builder().live_snapshot_path(position);

@@ -135,7 +135,7 @@ impl Recovery {
             given.source.is_some() || given.snapshot.is_some(),
         );
         // The way to keep the data of a cluster that works is not to recover it.
-        if diagnosis::view::has_quorum(&self.observation)
+        if diagnosis::view::has_quorum(&self.context.observation)
             && suspects
                 .iter()
                 .all(|it| !matches!(it.files, Files::Other { .. }))
@@ -243,7 +243,8 @@ impl Recovery {
     ) -> Result<Alternative, Vec<Refusal>> {
         flags.accept_data_loss = true;
         flags.auth_was_off &= flags.salvage;
-        flags.overwrite |= flags.source.is_some() && diagnosis::view::has_quorum(&self.observation);
+        flags.overwrite |=
+            flags.source.is_some() && diagnosis::view::has_quorum(&self.context.observation);
         let (record, count) = (self.record.clone(), self.members.len());
         self.record.choices = flags;
         let mut plan = Plan::default();

@@ -71,7 +71,7 @@ impl Recovery {
         let needs_backup = |refusal: &&mut Refusal| match refusal.id {
             RefusalId::NoSource | RefusalId::NewerDataExists => true,
             // The distribution has its own recovery procedure, which needs one intact member.
-            RefusalId::NotOursToChange if has_own_procedure(&self.observation) => {
+            RefusalId::NotOursToChange if has_own_procedure(&self.context.observation) => {
                 self.evidence().is_ok_and(has_no_sound_voter)
             }
             _ => false,

@@ -9,7 +9,7 @@ use base::plugin::Plugin;
 use base::shell::quote;
 use cluster::next_start::Horizon;
 use diagnosis::blockers::would_fail;
-use diagnosis::view::{ClusterView, FileComparison};
+use diagnosis::view::FileComparison;
 use engine::{Failure, refuse};
 use etcd_files::ChangeKind;
 use model::Version;
@@ -107,7 +107,7 @@ impl Recovery {
 
     /// Refuses if a member fails because of its node or settings, which a recovery does not change.
     pub(crate) fn check_members_can_start(&self, evidence: &Evidence) -> Result<(), Failure> {
-        let mut view = ClusterView::new(&self.observation);
+        let mut view = self.context.view();
         if evidence.is_split() {
             view.comparison = FileComparison::Differ;
         }
@@ -147,7 +147,7 @@ impl Recovery {
 
     /// Refuses if a member that still runs could not be started again on the recovered data.
     pub(crate) async fn check_running_members(&self) -> Result<(), Failure> {
-        let view = ClusterView::new(&self.observation);
+        let view = self.context.view();
         let members = self.members.iter().filter(|it| {
             rejoins(it) && it.record.replacement.is_none() && !self.context.has_begun()
         });
@@ -215,7 +215,7 @@ impl Recovery {
 
     /// Refuses if a moved member's certificate is invalid for its new address, which the cluster will use.
     pub(crate) fn check_certificates(&self, evidence: &Evidence) -> Result<(), Failure> {
-        let view = ClusterView::new(&self.observation);
+        let view = self.context.view();
         let refusal = |member: &Member| {
             let (node, target) = (&member.node.as_ref()?.view, &member.record.target);
             let mut certificates = node.data.certificates.iter();

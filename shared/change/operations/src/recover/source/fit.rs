@@ -24,7 +24,7 @@ impl Recovery {
             .enumerate()
             .map(|(position, member)| EtcdNode {
                 name: member
-                    .find_in(&self.observation)
+                    .find_in(&self.context.observation)
                     .and_then(|it| it.process.as_ref()?.node.as_deref())
                     .unwrap_or(member.name())
                     .to_owned(),

@@ -5,7 +5,7 @@
 //! running members whose data is not known to differ. A *position* is an index into `Recovery::members`.
 
 use base::shell::quote;
-use diagnosis::view::{ClusterView, History};
+use diagnosis::view::History;
 use planner::{Refusal, RefusalId};
 use recovery::{Evidence, choices};
 
@@ -15,7 +15,7 @@ use crate::recover::record::Choices;
 
 impl Recovery {
     fn history_index(&self, histories: &[History<'_>], member: &Member) -> Option<usize> {
-        let observed = member.find_in(&self.observation)?;
+        let observed = member.find_in(&self.context.observation)?;
         histories.iter().position(|history| {
             let mut members = history.members().iter();
             members.any(|m| std::ptr::eq(m.observed, observed))
@@ -24,7 +24,7 @@ impl Recovery {
 
     /// The positions of the members that answer with other data than `member`.
     pub(crate) fn members_differing_from(&self, member: &Member) -> Vec<usize> {
-        let view = ClusterView::new(&self.observation);
+        let view = self.context.view();
         let histories = view.histories();
         let Some(own) = self.history_index(&histories, member) else {
             return Vec::new();
@@ -43,7 +43,7 @@ impl Recovery {
         member: &Member,
         source: usize,
     ) -> Option<i64> {
-        let view = ClusterView::new(&self.observation);
+        let view = self.context.view();
         let histories = view.histories();
         let own = self.history_index(&histories, member)?;
         let chosen = self.history_index(&histories, &self.members[source])?;
@@ -85,7 +85,7 @@ impl Recovery {
     }
 
     pub(crate) fn source_command(&self, name: &str, accept_data_loss: bool) -> planner::Command {
-        let overwrite = accept_data_loss && diagnosis::view::has_quorum(&self.observation);
+        let overwrite = accept_data_loss && diagnosis::view::has_quorum(&self.context.observation);
         let line = self.rerun_command("recover", |flags| {
             (flags.source, flags.overwrite) = (Some(name.to_owned()), overwrite);
             flags.accept_data_loss |= accept_data_loss;

@@ -8,7 +8,6 @@
 use base::error::ShownError;
 use diagnosis::blockers::CLUSTER_API_DIRECTORY;
 use diagnosis::rules::Commands;
-use diagnosis::view::ClusterView;
 use engine::{Failure, refuse};
 use model::{ClusterId, Distribution, Version};
 use planner::{Command, Refusal, RefusalId, Task};
@@ -75,7 +74,7 @@ impl Recovery {
         }
         self.record.promised_no_loss = plan.loss == Some(Loss::None);
         self.context.run_mut().cluster = plan.cluster_id.unwrap_or_default().to_string();
-        plan.has_cluster_api = self.observation.has_cluster_api();
+        plan.has_cluster_api = self.context.observation.has_cluster_api();
         // Node annotations cannot be read without a quorum, so also look for Cluster API's files.
         for workspace in self.members.iter().flat_map(|member| &member.workspace) {
             plan.has_cluster_api |= workspace.machine.exists(CLUSTER_API_DIRECTORY).await;
@@ -101,7 +100,11 @@ impl Recovery {
         self.check_locks()?;
         self.check_quorum_is_lost(Some(&evidence))?;
         if self.record.choices.overwrite
-            && let Ok(Some(holder)) = self.context.cluster.lock_holder(&self.observation).await
+            && let Ok(Some(holder)) = self
+                .context
+                .cluster
+                .lock_holder(&self.context.observation)
+                .await
             && engine::lock::ended_run_of(&holder, &self.context.options.runs_dir).is_none()
         {
             return refuse(holder.refusal());
@@ -187,7 +190,7 @@ impl Recovery {
         let Some(refusal) = blocker.filter(|refusal| refusal.id == RefusalId::MembersIntact) else {
             return Ok(());
         };
-        if let Some((_, remedy)) = ClusterView::new(&self.observation).larger_quota_plan() {
+        if let Some((_, remedy)) = self.context.view().larger_quota_plan() {
             return refuse(Refusal::from_remedy(
                 refusal.id,
                 format!("{}; the database is full", refusal.sentence),
@@ -237,14 +240,14 @@ impl Recovery {
                 &self.context.options.access_flags,
             )
         });
-        let starts = others
-            .iter()
-            .filter_map(|it| Commands(&self.observation).start_unit_command(it.process.as_ref()?));
+        let starts = others.iter().filter_map(|it| {
+            Commands(&self.context.observation).start_unit_command(it.process.as_ref()?)
+        });
         refuse(refusal.with_commands(starts).with_commands(restart))
     }
 
     pub(crate) fn is_kubeadm(&self) -> bool {
-        self.observation.distribution() == Some(Distribution::Kubeadm)
+        self.context.observation.distribution() == Some(Distribution::Kubeadm)
     }
 
     /// Chooses and stores the data to restore, or refuses. It runs again once the members are stopped.
@@ -254,7 +257,7 @@ impl Recovery {
             return refuse(refusal);
         }
 
-        if let Some(refusal) = distributions::refusal(&self.observation, evidence) {
+        if let Some(refusal) = distributions::refusal(&self.context.observation, evidence) {
             return refuse(refusal);
         }
         if self.members.iter().all(|member| member.node.is_none()) {
@@ -282,10 +285,9 @@ impl Recovery {
     fn foreign_snapshot_refusal(&self) -> Option<Refusal> {
         let identity = self.snapshot_summary.as_ref()?.identity.as_ref()?;
         // Skip members that are only known from the snapshot, because they would always match it.
-        let mut known_members = self
-            .members
-            .iter()
-            .filter(|member| member.node.is_some() || member.find_in(&self.observation).is_some());
+        let mut known_members = self.members.iter().filter(|member| {
+            member.node.is_some() || member.find_in(&self.context.observation).is_some()
+        });
         // Each restore changes the member ids, so an older backup may share only peer URLs with this cluster.
         // Shared URLs are enough, unless the WAL of a `--source` member is to be replayed on the backup.
         let shares_address = known_members.any(|member| member.is_listed_in(&identity.members));

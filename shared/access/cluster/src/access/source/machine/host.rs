@@ -8,9 +8,7 @@ use etcd_api::certificate_facts;
 use futures_util::future::join_all;
 use kubernetes::pod_from_yaml;
 use machine::Machine;
-use machine::systemd::RancherServer;
 use machine::systemd::{Unit, UnitError, inherited_etcd_variable};
-use model::ServerFacts;
 use model::{
     ACTIVE_MANIFEST, CertificateFile, CertificateRole, Distribution, EtcdConfig, HostAddress,
     HostFacts, Place, RequestFiles, STOPPED_MANIFEST, SigningFiles,
@@ -63,7 +61,7 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
         settings_files(machine, installation),
         setting_places(machine, installation),
         unchecked_settings(machine, installation),
-        server_facts(machine, installation)
+        installation.rancher_server(machine)
     );
     let is_unit_understood = !installation.unit_files.is_empty() && unchecked.is_none();
     Some(HostFacts {
@@ -74,28 +72,12 @@ pub(super) async fn read(machine: &dyn Machine, installation: &Installation) -> 
         setting_places,
         moved_manifests: installation.moved_manifests.clone(),
         unit: installation.unit.clone(),
-        server,
+        server: server.map(|it| it.facts()),
         unchecked_settings: unchecked.map(|reason| reason.to_string()),
         unit_forces_new_cluster: is_unit_understood
             .then(|| installation.config.is_true("force-new-cluster")),
         ..HostFacts::default()
     })
-}
-
-async fn server_facts(machine: &dyn Machine, installation: &Installation) -> Option<ServerFacts> {
-    let distribution = installation
-        .distribution
-        .filter(|it| it.has_rancher_server())?;
-    let unit = Unit::list(machine, &[installation.unit.as_deref()?])
-        .await
-        .ok()?
-        .pop()?;
-    Some(
-        RancherServer::load(machine, distribution, Some(&unit))
-            .await
-            .ok()?
-            .facts(),
-    )
 }
 
 async fn unchecked_settings(
