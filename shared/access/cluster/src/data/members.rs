@@ -114,10 +114,16 @@ pub async fn compare_learner(
         if !is_small {
             options = options.with_keys_only();
         }
-        let (ours, theirs) = tokio::try_join!(
+        let (mut ours, mut theirs) = tokio::try_join!(
             learner.range(&page.start[..], options.clone()),
             voter.range(&page.start[..], options)
         )?;
+        if !is_small {
+            // etcd 3.7 answers from its index, which has no leases (etcd#21791). 3.6 includes them.
+            for pair in ours.kvs.iter_mut().chain(&mut theirs.kvs) {
+                pair.lease = 0;
+            }
+        }
         if ours.count != theirs.count || ours.kvs != theirs.kvs {
             return Ok(Comparison::Differs(format!(
                 "its keys at revision {revision} are not those of the voter"
