@@ -3,6 +3,7 @@
 //! Reports missing precautions: etcd's corruption check, and a container's restart policy.
 
 use model::ProcessState;
+use model::releases::flag_removed_in;
 use planner::Need;
 
 use super::process;
@@ -60,7 +61,13 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let has_feature_gate = config
             .get("feature-gates")
             .is_some_and(|gates| gates.contains("InitialCorruptCheck=true"));
-        let has_flag = CORRUPTION_CHECK_FLAGS.iter().any(|it| config.is_true(it));
+        // etcd ignores the variable of a flag that it no longer has.
+        let is_removed = |flag| {
+            let versions = flag_removed_in(flag).zip(member.observed.version());
+            versions.is_some_and(|(removed, running)| running >= removed)
+        };
+        let mut flags = CORRUPTION_CHECK_FLAGS.iter();
+        let has_flag = flags.any(|it| config.is_true(it) && !is_removed(it));
         if has_all_settings && !has_feature_gate && !has_flag {
             members_without_check.push(member.label());
         }

@@ -145,7 +145,11 @@ fn version_skew_and_defective_releases_are_reported() {
     for (versions, expected) in [
         (["3.5.30", "3.5.30", "3.5.23"], vec![]),
         (["3.5.30", "3.5.30", "3.6.14"], vec!["version-skew"]),
-        (["3.5.30", "3.5.30", "3.7.1"], vec!["version-skew-wide"]),
+        // 3.7 ignores the experimental flag with which these members enable the check.
+        (
+            ["3.5.30", "3.5.30", "3.7.1"],
+            vec!["version-skew-wide", "corruption-checks-off"],
+        ),
         (
             ["3.5.2", "3.5.2", "3.5.2"],
             vec!["version-data-inconsistency"],
@@ -509,6 +513,17 @@ fn storage_versions() {
         value.storage_version = String::new();
     }
     assert_eq!(findings(observation), []);
+}
+
+#[test]
+fn a_removed_flag_enables_no_check() {
+    let mut observation = cluster(3);
+    for member in &mut observation.members {
+        if let Probe::Answered { value, .. } = &mut member.status {
+            value.version = "3.7.5".to_owned();
+        }
+    }
+    assert_eq!(finding_ids(&assess(observation)), ["corruption-checks-off"]);
 }
 
 #[test]
