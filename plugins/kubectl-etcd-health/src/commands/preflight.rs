@@ -215,7 +215,10 @@ fn command_for_nodes(args: &PreflightArgs, observation: &Observation) -> Option<
     }
     let mut words = vec!["preflight".to_owned()];
     words.extend(args.node.iter().map(|it| quote(it).to_string()));
-    words.extend(args.upgrade_to.map(|it| format!("--upgrade-to {it}")));
+    words.extend(
+        args.upgrade_to
+            .map(|it| format!("--upgrade-to {}", it.argument())),
+    );
     words.extend(
         args.backups
             .iter()

@@ -5,6 +5,7 @@
 //! A running cluster shows versions and flags, and a data directory shows the v2 store. Neither shows
 //! everything, so each result lists what it could not check.
 
+use model::releases::PANICS_ON_OWN_V2_REQUESTS;
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
@@ -29,6 +30,14 @@ pub struct UpgradeTarget {
 
 impl UpgradeTarget {
     pub const NAMES: [&str; 2] = ["3.6", "3.7"];
+
+    /// The value of `--upgrade-to` that gives this target.
+    pub fn argument(self) -> String {
+        match self.version.patch {
+            0 => self.to_string(),
+            _ => self.version.to_string(),
+        }
+    }
 }
 
 impl FromStr for UpgradeTarget {
@@ -37,7 +46,7 @@ impl FromStr for UpgradeTarget {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let known = |version: Version| {
             Some(Self {
-                version: Version::new(version.major, version.minor, 0),
+                version,
                 minimum: minimum_before_upgrade_to(version)?,
             })
         };
@@ -383,6 +392,17 @@ impl UpgradeReport {
             let remedy = "Stop the v2 clients, migrate and delete their keys, and remove --enable-v2. Then lower --snapshot-count until every member has written a new raft snapshot.";
             self.add_blocker(item("v2-wal", title, remedy));
         }
+        if v2.own_wal_requests > 0
+            && let Some(fixed) = PANICS_ON_OWN_V2_REQUESTS.fixed_in(target.version)
+        {
+            let title = format!(
+                "the WAL contains entries of etcd 3.5, on which {target} panics before {fixed}"
+            );
+            let remedy = format!(
+                "Upgrade to {fixed} or later, and pass that release to --upgrade-to. Otherwise lower --snapshot-count until every member has written a new raft snapshot."
+            );
+            self.add_blocker(item("v2-wal", title, remedy));
+        }
         if !target.checks_v2_store() {
             return;
         }
@@ -504,6 +524,25 @@ mod tests {
         });
         assert_eq!(ids(&report.blockers), ["unhealthy"]);
         assert_eq!(ids(&report.not_checked), ["versions", "flags", "v2-store"]);
+    }
+
+    #[test]
+    fn entries_of_3_5_block_only_the_releases_that_panic_on_them() {
+        let data = DataDirectory {
+            path: String::new(),
+            is_damaged: false,
+            changed_while_read: false,
+            cluster_version: "3.6.0".parse().ok(),
+            v3_members: StoredMembers::new(),
+            v2: Ok(V2Content {
+                own_wal_requests: 2,
+                ..V2Content::default()
+            }),
+        };
+        for (target, is_blocked) in [("3.7", true), ("3.7.3", true), ("3.7.4", false)] {
+            let report = check_data_directory(&data, target.parse().unwrap());
+            assert_eq!(ids(&report.blockers) == ["v2-wal"], is_blocked, "{target}");
+        }
     }
 
     #[test]

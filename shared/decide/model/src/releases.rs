@@ -37,6 +37,8 @@ pub const SINGLE_VOTER_ACKNOWLEDGES_EARLY: Releases =
 pub const FORCE_PANICS_ON_LEARNER: Releases = Releases(&[v3(4, 0)..v3(4, 14)]);
 /// etcd can replay the WAL only from its last snapshot record, even if there are older `.snap` files.
 pub const IGNORES_SNAPSHOT_FILES: Releases = Releases(&[v3(7, 0)..v3(u32::MAX, 0)]);
+/// Panics when it replays the v2 requests that 3.5 wrote about its own cluster (etcd#22804).
+pub const PANICS_ON_OWN_V2_REQUESTS: Releases = Releases(&[v3(7, 0)..v3(7, 4)]);
 /// A crash during defragmentation can leave a member at a different revision.
 pub const INCONSISTENT_AFTER_DEFRAG_CRASH: Releases = Releases(&[v3(5, 0)..v3(5, 6)]);
 /// Defragmenting a member while it receives a snapshot can corrupt its data.

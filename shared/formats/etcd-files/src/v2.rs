@@ -26,6 +26,8 @@ pub struct V2Content {
     pub keys: u64,
     /// v2 requests of clients that etcd would replay from the WAL.
     pub wal_requests: u64,
+    /// etcd 3.5's own v2 requests that would be replayed: the cluster version and the members' attributes.
+    pub own_wal_requests: u64,
     /// The members in the v2 store by hex ID, and whether each is a learner.
     pub members: BTreeMap<String, bool>,
 }
@@ -102,12 +104,13 @@ pub fn read_v2_content(
 
     let mut content = V2Content {
         keys: root.user_keys(),
-        wal_requests: 0,
         members: root.members().map(|it| (it.id, it.is_learner)).collect(),
+        ..V2Content::default()
     };
     for (index, change) in changes {
         match change {
             Change::ClientRequest => content.wal_requests += 1,
+            Change::OwnRequest => content.own_wal_requests += 1,
             Change::Membership(change) => {
                 change.replay(index, &state.identity, &mut content.members)
             }
@@ -217,6 +220,7 @@ impl Node {
 
 enum Change {
     ClientRequest,
+    OwnRequest,
     Membership(ConfChange),
 }
 
@@ -240,17 +244,19 @@ struct ConfChange {
 }
 
 impl FullEntry {
-    /// Returns the entry's membership change or v2 client request, or `None` if it has neither.
+    /// Returns the entry's membership change or v2 request, or `None` if it has neither.
     fn v2_change(&self) -> Option<Change> {
         if self.kind == ENTRY_CONF_CHANGE {
             return ConfChange::decode(&*self.data).ok().map(Change::Membership);
         }
         let request = self.v2_request()?;
-        // Skip etcd 3.5's own writes of the cluster version and member attributes, which 3.6 can replay.
         let path = request.path;
         let is_attributes = path.starts_with(b"/0/members/") && path.ends_with(b"/attributes");
         let is_internal = request.method == b"PUT" && (path == b"/0/version" || is_attributes);
-        (!is_internal).then_some(Change::ClientRequest)
+        Some(match is_internal {
+            true => Change::OwnRequest,
+            false => Change::ClientRequest,
+        })
     }
 
     fn v2_request(&self) -> Option<Request> {
