@@ -54,6 +54,9 @@ pub struct Profile {
     /// The workloads that are given the API server's host, because they cannot use its Service. Cilium is one.
     #[serde(skip)]
     pub fixed_api_hosts: BTreeMap<ObjectKey, String>,
+    /// Whether it has [`Self::KUBELET_BINDING`].
+    #[serde(skip)]
+    pub has_kubelet_binding: bool,
 }
 
 /// The current values of one resource that are encrypted in one way.
@@ -68,6 +71,9 @@ pub struct ValueGroup {
 }
 
 impl Profile {
+    /// The ClusterRoleBinding with which kubeadm lets the API server call the kubelets.
+    pub const KUBELET_BINDING: &str = "kubeadm:apiserver-kubelet-client";
+
     /// Returns `None` for a database without Kubernetes objects.
     pub fn read(path: &Path, decrypt: Decryptor<'_>) -> io::Result<Option<Self>> {
         let (mut current, mut prefix) = (HashMap::new(), None::<String>);
@@ -188,6 +194,9 @@ impl Profile {
                 self.last_written = self
                     .last_written
                     .max(Message::stored(&plain()).at(&[2, 4, 1]).number())
+            }
+            ("clusterrolebindings.rbac.authorization.k8s.io", _, Self::KUBELET_BINDING) => {
+                self.has_kubelet_binding = true
             }
             ("nodes", _, name) => self.nodes.push(Node::parse(name, stored, &plain())),
             (resource @ ("daemonsets.apps" | "deployments.apps"), ..) => {

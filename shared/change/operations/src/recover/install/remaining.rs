@@ -8,7 +8,7 @@ use cluster::control_plane::ApiServers;
 use diagnosis::rules::Commands;
 use etcd_api::Endpoint;
 use kube_objects::{Node, ObjectKey, Profile};
-use model::Distribution;
+use model::{Distribution, Version};
 use recovery::fit::{Aspect, Outcome, outside_pod_range};
 use recovery::nodes::BackupOrigin;
 use serde_json::json;
@@ -26,6 +26,21 @@ type Step = (String, Vec<String>);
 fn step(text: &str, commands: impl IntoIterator<Item = String>) -> Option<Step> {
     let commands = Vec::from_iter(commands);
     (!commands.is_empty()).then(|| (text.to_owned(), commands))
+}
+
+/// From these releases on, kubeadm gives the API server's certificate for the kubelets no group.
+fn needs_kubelet_binding(server_version: &str) -> bool {
+    let Ok(version) = server_version.trim_prefix('v').parse::<Version>() else {
+        return false;
+    };
+    match version.minor {
+        ..33 => false,
+        33 => version.patch >= 12,
+        34 => version.patch >= 8,
+        35 => version.patch >= 5,
+        36 => version.patch >= 1,
+        _ => true,
+    }
 }
 
 fn find<'a>(nodes: &'a [Node], name: &str) -> Option<&'a Node> {
@@ -51,6 +66,18 @@ impl Recovery {
             steps.extend(step(
                 "Restart the kubelets, also on the workers, so that they register and stop the pods that the backup lacks",
                 members.map(|it| commands.on_member(it, "systemctl restart kubelet")),
+            ));
+            let mut versions = servers.found.iter().filter_map(|it| it.version.as_deref());
+            let lacks_binding = !change.backup.has_kubelet_binding
+                && (change.before.has_kubelet_binding || versions.any(needs_kubelet_binding));
+            steps.extend(step(
+                "Let the API server call the kubelets, which `kubectl logs` and `kubectl exec` need",
+                lacks_binding.then(|| {
+                    self.kubectl(&format!(
+                        "create clusterrolebinding {} --clusterrole=system:kubelet-api-admin --user=kube-apiserver-kubelet-client",
+                        Profile::KUBELET_BINDING
+                    ))
+                }),
             ));
         }
         if change.origin == BackupOrigin::ThisCluster {
@@ -300,4 +327,16 @@ fn public_address(profile: &Profile) -> Option<Endpoint> {
         /* default_tls */ true,
     )
     .ok()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_recent_kubeadm_needs_the_binding() {
+        let all = ["v1.32.20", "v1.34.7", "v1.34.8", "v1.37.0", "latest"];
+        assert_eq!(
+            all.map(super::needs_kubelet_binding),
+            [false, false, true, true, false]
+        );
+    }
 }
