@@ -21,10 +21,13 @@ impl Examination<'_> {
             return self.skip(Part::Runtime, "only a running containerd can be checked");
         };
         self.check_unit(machine, "containerd.service").await;
-        let path = flag(&words, "--config")
-            .or(flag(&words, "-c"))
-            .unwrap_or("/etc/containerd/config.toml");
-        let command = |verb| [program.as_str(), "--config", path, "config", verb];
+        let named = flag(&words, "--config").or(flag(&words, "-c"));
+        let path = named.unwrap_or("/etc/containerd/config.toml");
+        // containerd does without its default file, but recent releases fail if a named one is missing.
+        let command = |verb| match named {
+            Some(path) => vec![program.as_str(), "--config", path, "config", verb],
+            None => vec![program.as_str(), "config", verb],
+        };
         let Some(text) = self.validate(machine, &command("dump"), path).await else {
             return;
         };
