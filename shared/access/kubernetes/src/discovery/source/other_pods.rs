@@ -70,6 +70,13 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
 
 fn owner(pod: &Pod) -> String {
     match pod.metadata.owner_references.iter().flatten().next() {
+        // The official operator gives each pod an owner of its own. The subdomain is the cluster's name.
+        Some(owner)
+            if owner.api_version.starts_with("operator.etcd.io/")
+                && let Some(cluster) = pod.spec.as_ref().and_then(|it| it.subdomain.as_ref()) =>
+        {
+            format!("EtcdCluster {cluster}")
+        }
         Some(owner) => format!("{} {}", owner.kind, owner.name),
         None => "no controller".to_owned(),
     }
@@ -86,4 +93,30 @@ fn controller(pod: &Pod) -> Option<&'static str> {
     };
     let (_, controller) = CONTROLLERS.iter().find(|(key, _)| has_key(key))?;
     Some(*controller)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_members_of_the_official_operator_are_one_cluster() {
+        let pod = |cluster: &str, number: u8| {
+            let name = format!("{cluster}-{number}");
+            let owner = json!({"apiVersion": "operator.etcd.io/v1alpha1", "kind": "EtcdMember", "name": name, "uid": name});
+            let etcd = json!({"name": "etcd", "image": "etcd:v3.7.5", "command": ["/usr/local/bin/etcd"], "args": [format!("--name={name}")]});
+            let pod = json!({"metadata": {"name": name, "namespace": "a", "ownerReferences": [owner]},
+                "spec": {"subdomain": cluster, "containers": [etcd]}});
+            serde_json::from_value::<Pod>(pod).unwrap()
+        };
+        let mut objects = ApiObjects {
+            pods: vec![pod("kv", 0), pod("kv", 1), pod("kv", 2)],
+            ..ApiObjects::default()
+        };
+        assert_eq!(find(&objects).unwrap().pods.len(), 3);
+        objects.pods.push(pod("other", 0));
+        assert!(find(&objects).unwrap().notes[0].contains("hosts 2 etcd clusters"));
+    }
 }
