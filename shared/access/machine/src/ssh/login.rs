@@ -20,6 +20,7 @@ use tokio::time::timeout;
 use super::destination::Destination;
 use super::error::{LoginError, last_line};
 use super::job::LoginGuard;
+use super::jump_host;
 use super::options::SshOptions;
 use crate::agent::Agent;
 use crate::interface::Machine;
@@ -83,10 +84,17 @@ pub async fn log_in(
     // The first attempt allows no ssh prompts, so nodes log in in parallel. Retries that prompt run in turn.
     let mut options = SshOptions::new(connect_timeout);
     let mut give_up = Some(give_up);
+    if may_prompt()
+        && jump_host::needs_prompt(destination).await
+        && let Some(interactive) = options.for_retry(&LoginError::NeedsPrompt, true)
+    {
+        (options, give_up) = (interactive, None);
+    }
     loop {
         let timer = base::log::Timer::start(format!("ssh login to {destination}"));
         let result = try_log_in(destination, helper, options, give_up.take()).await;
         timer.end(if result.is_ok() { "done" } else { "failed" });
+        jump_host::record_result(result.as_ref().err());
         match result {
             Ok(machine) => return Ok(Arc::new(machine)),
             Err(error) => match options.for_retry(&error, may_prompt()) {

@@ -6,6 +6,7 @@ mod destination;
 mod error;
 #[cfg_attr(not(unix), path = "job_non_unix.rs")]
 mod job;
+mod jump_host;
 mod login;
 mod options;
 
