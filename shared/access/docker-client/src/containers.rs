@@ -11,6 +11,20 @@ use super::{ApiVersion, Engine, EngineError, Reply};
 /// `Config.MacAddress`.
 const INSPECT_API: ApiVersion = ApiVersion::new(1, 51);
 
+/// An old API hides the settings that came later, such as `HostConfig.Umask` in 1.56.
+fn with_newer_settings(mut old: Value, newest: &Value) -> Value {
+    for section in ["Config", "HostConfig"] {
+        if let (Some(Value::Object(old)), Value::Object(all)) =
+            (old.get_mut(section), &newest[section])
+        {
+            for (key, value) in all {
+                old.entry(key).or_insert_with(|| value.clone());
+            }
+        }
+    }
+    old
+}
+
 /// Selects the containers to list. The engine combines different keys with AND.
 #[derive(Debug, Clone, Default)]
 pub struct ListFilter {
@@ -65,7 +79,10 @@ impl Engine {
             Some(newest) if newest > INSPECT_API => {
                 let path = format!("/v{INSPECT_API}{path}");
                 match self.get_json(&path).await {
-                    Ok(json) => Ok(Reply { json, ..reply }),
+                    Ok(json) => Ok(Reply {
+                        json: with_newer_settings(json, &reply.json),
+                        ..reply
+                    }),
                     // The engine's `min-api-version` is higher. `reply` lacks only `Config.MacAddress`.
                     Err(EngineError::ApiVersion { .. }) => Ok(reply),
                     Err(error) => Err(error),

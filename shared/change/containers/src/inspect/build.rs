@@ -53,6 +53,14 @@ mod tests {
     }
 
     #[test]
+    fn a_umask_is_octal_and_may_be_zero() {
+        for (mask, option) in [(23, " --umask 0027 "), (0, " --umask 0000 ")] {
+            let request = request(&json!({ "Umask": mask }));
+            assert!(one_line_command(&request, &EngineFacts::default()).contains(option));
+        }
+    }
+
+    #[test]
     fn a_sysctl_of_one_interface_is_reported_where_the_engine_rejects_it() {
         let request = request(
             &json!({"Sysctls": {"net.ipv4.conf.eth0.forwarding": "1", "net.ipv4.conf.all.forwarding": "1"}}),

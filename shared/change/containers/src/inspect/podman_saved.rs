@@ -24,8 +24,14 @@ pub(super) fn is_podman(container: &Value) -> bool {
         || host_config["UTSMode"] == "private"
 }
 
+/// Rootless Podman keeps its files in the user's directories.
+pub(super) fn is_rootless(container: &Value) -> bool {
+    text(&container["ResolvConfPath"]).starts_with("/run/user/")
+        || text(&container["StaticDir"]).contains("/.local/share/containers/")
+}
+
 /// Removes the defaults of Podman's own fields, and converts those that have a Docker equivalent.
-/// The others stay in the request, and are later reported as settings that the command cannot reproduce.
+/// The others stay in the request.
 pub(super) fn convert(request: &mut CreateRequest, container: &Value) {
     let (config, host_config) = (&mut request.config, &mut request.host_config);
     let defaults = json!({
@@ -123,7 +129,35 @@ mod tests {
             json!({"Image": "i", "Umask": "0077"}),
             json!({"UsernsMode": "private"}),
         );
-        assert_eq!(command, "podman run --detach --name web i");
-        assert_eq!(lost, ["HostConfig.UsernsMode", "Config.Umask"]);
+        assert_eq!(command, "podman run --detach --name web --umask 0077 i");
+        assert_eq!(lost, ["HostConfig.UsernsMode"]);
+    }
+
+    #[test]
+    fn podmans_own_settings_have_their_options() {
+        let (command, lost) = convert(
+            json!({"Image": "i", "sdNotifyMode": "conmon", "Timeout": 30, "Timezone": "UTC"}),
+            json!({"Cgroups": "split"}),
+        );
+        assert_eq!(
+            command,
+            "podman run --detach --name web --timeout 30 --tz UTC --sdnotify conmon --cgroups split i"
+        );
+        assert_eq!(lost, [""; 0]);
+    }
+
+    #[test]
+    fn the_bridge_is_only_the_default_of_root() {
+        for (field, path, has_option) in [
+            ("StaticDir", "/var/lib/containers/storage/x", false),
+            ("StaticDir", "/srv/a/.local/share/containers/x", true),
+            ("ResolvConfPath", "/run/user/1001/containers/x", true),
+        ] {
+            let saved = json!([{"Id": "0123456789abcdef", "Name": "web", "OCIRuntime": "crun", field: path,
+                "Config": {"Image": "i"}, "HostConfig": {"NetworkMode": "bridge"}}]);
+            let source = &parse_containers(saved.to_string().as_bytes(), "x", &[]).unwrap()[0];
+            let command = one_line_command(&CreateRequest::from_source(source), &source.engine);
+            assert_eq!(command.contains("--network bridge"), has_option, "{path}");
+        }
     }
 }

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use serde_json::{Deserializer, Value};
 
 use super::json::text;
-use super::podman_saved::is_podman;
+use super::podman_saved::{is_podman, is_rootless};
 use super::saved_types::normalize;
 use super::{EngineFacts, InspectError, InspectSource, referred_ids};
 
@@ -61,6 +61,7 @@ pub fn parse_containers(
             .collect(),
         engine: EngineFacts {
             podman: is_podman(&container),
+            rootless: is_rootless(&container),
             ..EngineFacts::default()
         },
         container,

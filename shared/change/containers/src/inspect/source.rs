@@ -3,7 +3,7 @@
 
 use serde_json::{Map, Value};
 
-use super::json::text;
+use super::json::{text, texts};
 
 /// An engine's version and defaults, from `docker info`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -22,6 +22,8 @@ pub struct EngineFacts {
     pub platform: Option<String>,
     pub host_name: Option<String>,
     pub podman: bool,
+    /// Whether the engine runs without root. Podman then has another default network.
+    pub rootless: bool,
 }
 
 impl EngineFacts {
@@ -43,6 +45,7 @@ impl EngineFacts {
             host_name: non_empty("Name"),
             // Only Podman reports the version of Buildah, its image builder.
             podman: !info["BuildahVersion"].is_null(),
+            rootless: texts(&info["SecurityOptions"]).contains(&"name=rootless"),
         }
     }
 

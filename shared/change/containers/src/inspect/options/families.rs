@@ -6,7 +6,8 @@ use serde_json::Value;
 
 use super::view::{OptionFamily, RequestView};
 use super::{
-    devices, health, identity, logging, mounts, network, process, resources, security, stdio,
+    devices, health, identity, logging, mounts, network, process, resources, run_only, security,
+    stdio,
 };
 use crate::inspect::json::is_empty;
 use crate::inspect::spec::RunSpec;
@@ -24,6 +25,7 @@ const FAMILIES: &[OptionFamily] = &[
     network::FAMILY,
     logging::FAMILY,
     health::FAMILY,
+    run_only::FAMILY,
 ];
 
 /// Fields without an option or an effect: they describe the image or the client's terminal.
@@ -36,7 +38,9 @@ pub(in crate::inspect) fn emit(request: &CreateRequest, facts: &EngineFacts, spe
         (family.emit)(&view, spec);
     }
     for (name, value) in unknown_fields(request) {
-        spec.add_loss(&name, format!("no option sets it to {value}"));
+        if !run_only::has_option(&name, facts) {
+            spec.add_loss(&name, format!("no option sets it to {value}"));
+        }
     }
 }
 

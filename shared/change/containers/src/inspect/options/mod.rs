@@ -15,6 +15,7 @@ mod network;
 mod network_csv;
 mod process;
 mod resources;
+mod run_only;
 mod security;
 mod stdio;
 mod view;

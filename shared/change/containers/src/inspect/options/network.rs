@@ -79,7 +79,9 @@ fn add_builtin_mode(view: &RequestView<'_>, mode: &str, spec: &mut RunSpec) {
     // Engines from API 1.45 on write "bridge" for what was "default" before.
     let is_default = mode.is_empty()
         || mode == "default"
-        || (mode == "bridge" && (view.facts.supports_api(1, 45) || view.facts.podman));
+        || (mode == "bridge" && (view.facts.supports_api(1, 45) || view.facts.podman))
+            // Without root, Podman defaults to pasta or slirp4netns.
+            && !(view.facts.podman && view.facts.rootless);
     if is_default || is_user_defined(mode) {
         return;
     }
