@@ -3,6 +3,8 @@
 //! The `logs` command, which diagnoses saved logs and support bundles.
 
 use std::path::PathBuf;
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 
 use base::error::ShownError;
 use clap::ValueHint;
@@ -30,8 +32,11 @@ Exit codes:
   0 sound, 1 unreadable or inconclusive, 2 usage error, 3 warning, 4 damaged
 
 Limits:
-  8 MiB per line, 64 levels of JSON nesting, 64 members
-  Per bundle: 64 GiB unpacked, 500,000 entries, 3 levels of archives";
+  8 MiB per line, 64 levels of JSON nesting, 64 members, 1,000 files about etcd
+  Per bundle: 64 GiB unpacked, 500,000 entries, 3 levels of archives
+  Above 64 MiB, at most 500 times the compressed size";
+
+const NOTE_INTERVAL: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = EXAMPLES)]
@@ -47,8 +52,18 @@ pub struct LogsArgs {
 /// Diagnoses the cluster and each member. The worst verdict decides the exit code.
 pub fn cmd_logs(args: &LogsArgs, printer: Printer) -> Result<u8, ShownError> {
     let spinner = printer.progress("reading the logs", None);
-    let report = log_report::diagnose(&args.files, &|warning| {
-        spinner.suspend(|| printer.warning(warning))
+    let report = std::thread::scope(|scope| {
+        let (_reading, ended) = mpsc::channel::<()>();
+        let spinner = &spinner;
+        // Without a terminal there is no spinner. An archive does not say how much it holds.
+        scope.spawn(move || {
+            while ended.recv_timeout(NOTE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                spinner.suspend(|| printer.note("still reading; the limit is 64 GiB unpacked"));
+            }
+        });
+        log_report::diagnose(&args.files, &|warning| {
+            spinner.suspend(|| printer.warning(warning))
+        })
     });
     spinner.finish_and_clear();
     let report = report?;

@@ -841,3 +841,15 @@ signatures:
       - text: "code=exited, status=217/USER"
         kind: plain
         needs: ["etcd", "k3s", "rke2"]
+      - text: "and its exit status is 200."
+        kind: plain
+        needs: ["etcd", "k3s", "rke2"]
+      - text: "and its exit status is 203."
+        kind: plain
+        needs: ["etcd", "k3s", "rke2"]
+      - text: "and its exit status is 217."
+        kind: plain
+        needs: ["etcd", "k3s", "rke2"]
+      - text: " could not be executed and failed"
+        kind: plain
+        needs: ["/etcd ", "/k3s ", "/rke2 "]

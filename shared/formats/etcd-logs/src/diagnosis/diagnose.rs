@@ -231,6 +231,10 @@ fn choose_cause<'d>(current: &[SignatureHit<'d>], scan: &Scan) -> Option<&'d Sig
         let candidates = current.iter().filter(|(s, hit)| keep(s, hit));
         root_cause(&Vec::from_iter(candidates.map(|(s, _)| *s)), &all)
     };
+    // A passing error, such as a change of the leader, does not explain why a program gave up.
+    if failure.reporter == ExitReporter::Program {
+        return cause_among(&|s, _| is_in_exit_lines(s, scan) && s.role.is_cause());
+    }
     if let Some(cause) = cause_among(&|s, _| is_in_exit_lines(s, scan) && !s.echo) {
         return Some(cause);
     }

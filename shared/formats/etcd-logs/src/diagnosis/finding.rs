@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::types::{Finding, FurtherAdvice};
-use crate::catalogue::{Severity, Signature};
+use crate::catalogue::{Platform, Role, Severity, Signature};
 use crate::scan::{ExitReporter, Failure, Hit, Scan, UNLISTED_ERROR};
 
 /// Builds a hit's finding. The member's identity supplies the template values that its lines lack.
@@ -45,6 +45,31 @@ pub(crate) fn signature_finding(signature: &Signature, hit: &Hit, scan: &Scan) -
             .clone_into(&mut cause);
         "Check the latency of the disk and of the network, and the free memory of the node."
             .clone_into(&mut remedy);
+    }
+    let text = &hit.last.text;
+    if signature.role >= Role::Refusal
+        && let Some((_, phase)) = text.split_once("error execution phase ")
+        && phase
+            .split(':')
+            .next()
+            .is_some_and(|it| it.contains("join"))
+    {
+        cause += ", and `kubeadm join` failed on this error";
+        if remedy.starts_with("No action") {
+            remedy.clear();
+        } else {
+            remedy.push(' ');
+        }
+        remedy += "The node's member may be in the member list. If you reset the node, remove that member first, because a voter counts towards the quorum.";
+    }
+    // The real etcd of these servers always has certificates.
+    if scan.stats.platform == Some(Platform::Rancher)
+        && ["KeyFile and CertFile ", "TLS key/cert "]
+            .iter()
+            .any(|it| text.contains(it))
+    {
+        "the temporary etcd with which the server starts has no certificates, so it cannot use an https URL".clone_into(&mut cause);
+        "Remove the https URLs from `etcd-arg` in the server's configuration, and start it again (k3s#11012).".clone_into(&mut remedy);
     }
     Finding {
         id: signature.id.clone(),
@@ -96,6 +121,11 @@ pub(super) fn unrecognized_exit_finding(failure: &Failure) -> Finding {
             "the k3s or RKE2 server exited with an unrecognized error",
             "The error comes from k3s or RKE2, so etcd may not be at fault. Correct what it names, or search that project's issue tracker for it.",
             "https://github.com/k3s-io/k3s/issues",
+        ),
+        ExitReporter::Program => (
+            "a program other than etcd panicked in its own code",
+            "This shows no damage, so keep etcd's data. If that program embeds etcd, etcd ended with it. Start it again, and search its issue tracker for the error.",
+            "https://go.dev/ref/spec#Handling_panics",
         ),
         ExitReporter::Supervisor if failure.error.is_some() => (
             "the service failed after this message",

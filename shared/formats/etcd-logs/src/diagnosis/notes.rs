@@ -27,6 +27,8 @@ pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) ->
         unknown_state_note(scan, verdict).filter(|_| {
             cause.is_none_or(|it| it.group != START_GROUP && it.id != "rke2-kubelet-exits")
         }),
+        client_panic_note(scan),
+        sqlite_note(scan),
         wiped_note(scan),
         force_new_cluster_note(scan),
         stopped_note(scan),
@@ -92,6 +94,18 @@ fn unknown_state_note(scan: &Scan, verdict: Verdict) -> Option<Note> {
     };
     let lacks_evidence = verdict == Verdict::Unknown && !shows_a_working_member(scan);
     lacks_evidence.then(|| note(text, check_cluster_command(scan)))
+}
+
+fn client_panic_note(scan: &Scan) -> Option<Note> {
+    let text = "A client of etcd panicked on an error that it received. That is no exit of etcd, and shows no damage. Start the client again, and check the cluster:";
+    (scan.run.has_client_panic && !has_crashed(scan))
+        .then(|| note(text, check_cluster_command(scan)))
+}
+
+/// A server that moves from SQLite to etcd logs both.
+fn sqlite_note(scan: &Scan) -> Option<Note> {
+    let text = "This server uses SQLite, and runs no etcd. Read the rest of its log:";
+    (scan.stats.has_sqlite && scan.stats.format.is_none()).then(|| note(text, "journalctl -u k3s"))
 }
 
 /// Warns that the member restarted without its data. It can work and still have other data than its peers.

@@ -31,6 +31,7 @@ pub(super) fn verdict(scan: &Scan) -> Verdict {
     let is_inconclusive = is_mostly_unrecognized(scan)
         || run.unreadable_warnings > 0
         || run.unmatched_error.is_some()
+        || run.has_client_panic
         || run.awaits_disarm;
     match state(run) {
         MemberState::Crashed => Verdict::Damaged,
@@ -80,10 +81,17 @@ pub(super) fn exit_note(run: &RunSummary) -> Option<ExitNote> {
         let code = u8::from(failure.has_fatal_level);
         (ExitKind::Removed, Some(code), text)
     } else if failure.panicked {
-        (ExitKind::Panic, Some(2), "etcd panicked")
+        let text = match failure.reporter {
+            ExitReporter::Host => "the k3s or RKE2 server panicked",
+            ExitReporter::Program => "another program panicked",
+            ExitReporter::Etcd | ExitReporter::Supervisor => "etcd panicked",
+        };
+        (ExitKind::Panic, Some(2), text)
     } else {
         let (code, text) = match failure.reporter {
-            ExitReporter::Etcd => (Some(1), "etcd exited with a fatal error"),
+            ExitReporter::Etcd | ExitReporter::Program => {
+                (Some(1), "etcd exited with a fatal error")
+            }
             ExitReporter::Host => (None, "the k3s or RKE2 server exited with a fatal error"),
             ExitReporter::Supervisor => (None, "the service that runs etcd failed"),
         };

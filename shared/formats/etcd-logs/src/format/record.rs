@@ -47,6 +47,8 @@ pub(crate) struct Record<'l> {
     pub(crate) source: Option<&'l str>,
     /// The names and values of zap's fields. Values are still escaped, because few of them are ever read.
     pub(crate) fields: Vec<(&'l str, &'l str)>,
+    /// It is not among the fields, because its function names read like errors.
+    pub(crate) stacktrace: &'l str,
 }
 
 impl<'l> Record<'l> {
@@ -61,6 +63,7 @@ impl<'l> Record<'l> {
             truncated: false,
             source: None,
             fields: Vec::new(),
+            stacktrace: "",
         };
         match header.format {
             Format::ZapJson => {
@@ -107,8 +110,7 @@ impl<'l> Record<'l> {
             |name, value| match name {
                 "msg" => self.message = unescape(value),
                 "caller" => self.source = Some(value),
-                // A stack trace contains function names that read like errors.
-                "stacktrace" => {}
+                "stacktrace" => self.stacktrace = value,
                 _ if self.fields.len() < MAX_FIELDS => self.fields.push((name, value)),
                 _ => {}
             },
@@ -137,7 +139,7 @@ impl<'l> Record<'l> {
             return sanitize(&self.message);
         }
         let mut text = self.message.to_string();
-        if let Some(error) = self.field("error") {
+        if let Some(error) = self.field("error").or_else(|| self.field("panic")) {
             let _ = write!(text, ": {error}");
         }
         let details: Vec<String> = SHOWN_FIELDS

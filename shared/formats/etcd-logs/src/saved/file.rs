@@ -11,6 +11,7 @@
 //! - A *candidate* is a catalogue pattern that a quick text search suggests for a line.
 
 use std::io::Read;
+use std::num::NonZeroU32;
 
 use super::Section;
 use super::clues::{Clue, Clues};
@@ -93,6 +94,7 @@ pub(super) fn read_file<'c>(
             kills: Kills::default(),
             status: UnitStatus::default(),
             mention: Mention::default(),
+            embedder: None,
         },
         lines: 0,
         layout: None,
@@ -337,6 +339,8 @@ struct Router<'c> {
     kills: Kills,
     status: UnitStatus,
     mention: Mention,
+    /// The program with an unfamiliar name that last wrote a record of etcd. Its panic ends etcd too.
+    embedder: Option<NonZeroU32>,
 }
 
 impl Router<'_> {
@@ -425,6 +429,7 @@ impl Router<'_> {
             meta.wrapper.get_or_insert(Wrapper::Export);
             meta.wrapper_time = meta.wrapper_time.or(entry.time);
             let producer = producer_of(&entry.program, line);
+            meta.note_program(&entry.program, producer, line);
             // A producer that the line's own wrapper names wins, unless the entry's program rules out etcd.
             if meta.producer == Producer::MaybeEtcd || producer == Producer::Irrelevant {
                 meta.producer = producer;
@@ -529,7 +534,15 @@ impl Router<'_> {
         line: &Unwrapped<'_>,
         candidates: &[Candidate],
     ) -> Result<(), LogError> {
-        if line.meta.is_irrelevant() && is_known_message(self.catalogue, line, candidates) {
+        let (program, format) = (line.meta.unfamiliar_program, line.meta.header.format);
+        if program.is_some() && format.is_structured() && !line.meta.is_irrelevant() {
+            self.embedder = program;
+        }
+        let is_crash_of_embedder = matches!(format, Format::GoPanic | Format::GoTrace)
+            && program.is_some_and(|it| Some(it) == self.embedder);
+        if line.meta.is_irrelevant()
+            && (is_crash_of_embedder || is_known_message(self.catalogue, line, candidates))
+        {
             let mut message = line.clone();
             message.meta.producer = Producer::MaybeEtcd;
             return self.route(&message, candidates);

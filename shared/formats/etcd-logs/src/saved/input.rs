@@ -13,6 +13,7 @@ use crate::error::{LogError, MAX_LINE_BYTES};
 
 /// A block is searched several times, so it is small enough to stay in the processor's cache.
 const BLOCK_BYTES: usize = 192 * 1024;
+const MAX_NUL_BYTES: u64 = 4 << 30;
 
 /// A callback that may return replacement text for a block. It sees only the first and the last block of a
 /// file, which is where people paste the output of other commands.
@@ -39,15 +40,26 @@ pub(super) fn read_blocks(
 
     let mut buffer = Vec::new();
     // The buffer starts with `leftover_bytes` of a line that the previous read left unfinished.
-    let (mut leftover_bytes, mut total) = (0, 0);
+    let (mut leftover_bytes, mut total, mut nul_bytes) = (0, 0, 0);
     loop {
         if buffer.len() < leftover_bytes + BLOCK_BYTES {
             buffer.extend_from_slice(&vec![0; 2 * BLOCK_BYTES]);
         }
         let free_space = &mut buffer[leftover_bytes..leftover_bytes + BLOCK_BYTES];
         let read = fill(&mut reader, free_space).map_err(LogError::Read)?;
-        let is_first = total == 0;
+        let is_first = total == nul_bytes;
         total += read as u64;
+        // `copytruncate` leaves as many NUL bytes as the log had. They are no part of a line.
+        if read == BLOCK_BYTES && free_space.chunks(1024).all(|it| it == [0; 1024]) {
+            nul_bytes += read as u64;
+            if nul_bytes > MAX_NUL_BYTES {
+                return Err(LogError::NotText {
+                    what: "more than the limit of 4 GiB of NUL bytes",
+                    remedy: r"tr -d '\0' <FILE | kubectl etcd-health logs -",
+                });
+            }
+            continue;
+        }
         let new_bytes = &buffer[leftover_bytes..leftover_bytes + read];
         if leftover_bytes + memchr(b'\n', new_bytes).unwrap_or(read) > MAX_LINE_BYTES {
             return Err(LogError::LineTooLong);

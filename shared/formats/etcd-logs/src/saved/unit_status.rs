@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads the summary that `systemctl status` prints above the journal. Only its first line names the unit, and
-//! only the journal names the host.
+//! Reads the summary that `systemctl status` prints above the journal, and the explanations of `journalctl -x`.
+//! Only an earlier line names the unit, and only the journal names the host.
 
 use crate::wrapper::{Producer, Unwrapped, producer_of};
 
@@ -16,22 +16,39 @@ pub(super) struct UnitStatus {
 impl UnitStatus {
     /// Reads a line without a wrapper, and returns whether it is kept until its host is known.
     pub(super) fn keep(&mut self, line: &Unwrapped<'_>, number: u64, may_match: bool) -> bool {
-        if let Some((mark, rest)) = line.text.split_once(' ')
-            && mark.chars().count() == 1
-            && let Some(unit) = rest.split(' ').next().filter(|it| it.ends_with(".service"))
+        let from_name = match line.text.split_once(" process belonging to unit ") {
+            Some((_, rest)) => Some(rest),
+            None => line
+                .text
+                .split_once(' ')
+                .filter(|it| it.0.chars().count() == 1)
+                .map(|it| it.1),
+        };
+        if let Some(unit) = from_name.and_then(|it| it.split(' ').next())
+            && unit.ends_with(".service")
         {
             let exit = format!("{unit}: Main process exited");
             self.unit =
                 (producer_of("systemd", &exit) == Producer::SystemdExit).then(|| unit.to_owned());
         }
-        let is_exit = may_match
-            && (line.text.starts_with("Process: ") || line.text.starts_with("Main PID: "))
+        let is_in_summary = (line.text.starts_with("Process: ")
+            || line.text.starts_with("Main PID: "))
             && line.text.contains("(code=exited");
-        let Some(unit) = self.unit.as_ref().filter(|_| is_exit) else {
-            return false;
+        let is_exit =
+            may_match && (is_in_summary || line.text.contains(" and its exit status is "));
+        let text = match &self.unit {
+            // This explanation names the program, and precedes the one that names the unit.
+            _ if may_match
+                && line.text.contains(" could not be executed and failed")
+                && names_program(&line.text) =>
+            {
+                line.text.to_string()
+            }
+            Some(unit) if is_exit => format!("{unit}: {}", line.text),
+            _ => return false,
         };
         let mut exit = line.clone().into_owned();
-        exit.text = format!("{unit}: {}", line.text).into();
+        exit.text = text.into();
         exit.meta.producer = Producer::SystemdExit;
         self.exit.get_or_insert((exit, number));
         true
@@ -44,4 +61,10 @@ impl UnitStatus {
         exit.label = host.to_owned().into();
         Some((exit, number))
     }
+}
+
+fn names_program(text: &str) -> bool {
+    ["/etcd ", "/k3s ", "/rke2 "]
+        .iter()
+        .any(|it| text.contains(it))
 }

@@ -112,6 +112,8 @@ impl Scanner<'_> {
         stats.crashes += later.crashes;
         stats.second_hand_lines += later.second_hand_lines;
         stats.has_setup_lines |= later.has_setup_lines;
+        stats.is_snap |= later.is_snap;
+        stats.has_sqlite |= later.has_sqlite;
         stats.platform = stats.platform.or(later.platform);
         let first_times = [stats.first_time, later.first_time];
         stats.first_time = first_times.into_iter().flatten().min();

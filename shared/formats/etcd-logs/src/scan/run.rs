@@ -124,6 +124,7 @@ impl Run {
 
     pub(super) fn mark_working(&mut self) {
         self.summary.works = true;
+        self.summary.has_client_panic = false;
         self.summary.unmatched_warnings = 0;
         self.summary.unmatched_error = None;
     }
@@ -187,6 +188,7 @@ impl Run {
         }
 
         self.summary.awaits_disarm |= later.summary.awaits_disarm;
+        self.summary.has_client_panic |= later.summary.has_client_panic;
         // Take over the problems, unless they are the expected ones of a shutdown: this segment logged a
         // signal, and `later` neither became ready nor crashed.
         if self.summary.signal.is_none() || later.has_start_ended() {

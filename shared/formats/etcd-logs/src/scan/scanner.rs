@@ -18,9 +18,9 @@ use crate::catalogue::{Candidate, Catalogue, Platform, Severity};
 use crate::error::LogError;
 use crate::format::{Header, Record, is_source_location};
 use crate::line::{Format, Level, Wrapper, sanitize, truncate};
-use crate::wrapper::{Producer, SplitLineJoiner, unwrap_line};
+use crate::wrapper::{OPENS_SQLITE, Producer, SplitLineJoiner, unwrap_line};
 
-const MAX_FRAMES_PER_PANIC: usize = 8;
+pub(super) const MAX_FRAMES_PER_PANIC: usize = 8;
 /// This many unknown warnings about failures count as an unknown error.
 const REPEATED_WARNINGS: u64 = 5;
 /// A member without a leader starts an election at least this often, with usual timeouts.
@@ -110,6 +110,8 @@ pub(crate) struct Scanner<'c> {
     pub(super) last_bare_line: u64,
     /// Whether the current lines are the stack trace of the last panic in `run.panics`.
     pub(super) is_in_stack_trace: bool,
+    /// Whether a line so far was a record of etcd's server.
+    pub(super) has_own_records: bool,
     /// The current line's matches. The buffer is reused.
     pub(super) line_matches: Vec<SignatureMatch>,
 }
@@ -135,6 +137,7 @@ impl<'c> Scanner<'c> {
             last_bare_message: String::new(),
             last_bare_line: 0,
             is_in_stack_trace: false,
+            has_own_records: false,
             line_matches: Vec::new(),
         }
     }
@@ -226,6 +229,8 @@ impl<'c> Scanner<'c> {
             return None;
         }
         let producer = line.meta.producer;
+        self.stats.is_snap |= line.meta.is_snap;
+        self.stats.has_sqlite |= producer == Producer::Rancher && line.text.contains(OPENS_SQLITE);
         // On a terminal, k0s writes in the format of k3s, and adds this field.
         if producer == Producer::Rancher && line.text.contains(" component=etcd") {
             self.stats.platform = Some(Platform::K0s);
@@ -362,6 +367,8 @@ impl<'c> Scanner<'c> {
         }
         if meta.header.format.is_structured() {
             self.is_in_stack_trace = false;
+            self.has_own_records = self.has_own_records
+                || meta.header.format != Format::GoLog && !line.text.contains("retrying of ");
             if stats.format.is_none() {
                 stats.format = Some(meta.header.format);
                 // Earlier lines may have been dated by the wrapper before its times proved unusable.
@@ -442,7 +449,10 @@ impl<'c> Scanner<'c> {
         let is_serving = run.summary.ready_line.is_some() && run.summary.signal.is_none();
         // If the run crashed, report the cause of the crash instead of a restart loop.
         let inferred_hit = match &mut run.summary.failure {
-            Some(failure) => crash_site::attribute_panic(failure, &run.panics),
+            Some(failure) => {
+                crash_site::blame_program(failure, &run.panics, self.stats.platform);
+                crash_site::attribute_panic(failure, &run.panics)
+            }
             None => self.restarts.current_loop(self.stats.last_time, is_serving),
         };
         let mut earlier = Tallies::default();
@@ -455,7 +465,7 @@ impl<'c> Scanner<'c> {
         let active = run.active.into_hits(catalogue, /* is_resolved */ false);
         let resolved = run.resolved.into_hits(catalogue, /* is_resolved */ true);
         let earlier = earlier.into_hits(catalogue, /* is_resolved */ true);
-        Scan {
+        let mut scan = Scan {
             run: run.summary,
             hits: Vec::from_iter(inferred_hit.into_iter().chain(active).chain(resolved)),
             earlier: earlier.collect(),
@@ -466,7 +476,23 @@ impl<'c> Scanner<'c> {
             identity: self.identity,
             restarting,
             stats: self.stats,
+        };
+        if scan.stats.is_snap {
+            blame_confinement(&mut scan);
         }
+        scan
+    }
+}
+
+/// A snap is denied every path outside its own directories, whoever owns that path.
+fn blame_confinement(scan: &mut Scan) {
+    let mut hits = scan.hits.iter_mut();
+    let Some(hit) = hits.find(|it| it.id == "perm" && !it.last.text.contains("/var/snap/")) else {
+        return;
+    };
+    let in_exit = scan.run.failure.iter_mut().flat_map(|it| &mut it.ids);
+    for id in in_exit.filter(|id| *id == "perm").chain([&mut hit.id]) {
+        "confined".clone_into(id);
     }
 }
 

@@ -10,9 +10,10 @@ use std::borrow::Cow;
 
 use jiff::SignedDuration;
 
+use super::crash_site::functions_in;
 use super::matches::{PEER_FIELDS, captured_values, matches_fragment, matches_record};
 use super::run::PEER_GROUP;
-use super::scanner::Scanner;
+use super::scanner::{MAX_FRAMES_PER_PANIC, Scanner};
 use super::tally::Tally;
 use super::types::{Evidence, ExitReporter, Failure, Line, PanicTrace, SignatureMatch};
 use crate::catalogue::Writers;
@@ -20,6 +21,7 @@ use crate::catalogue::{
     Candidate, NO_LEADER, Platform, ResolvingEvent, START_GROUP, Severity, Signature, TextKind,
 };
 use crate::format::Record;
+use crate::format::json::unescape;
 use crate::line::{Format, Level, sanitize};
 use crate::wrapper::{Producer, concerns_start, is_etcd_source, names_etcd, names_other_pod};
 
@@ -55,6 +57,7 @@ impl Scanner<'_> {
                 self.record_failure(line.number, record, &matches, exit_reporter(line));
             } else {
                 self.run.continued_after_failure |= record.header.format.is_structured();
+                self.run.summary.has_client_panic |= record.header.format == Format::GoPanic;
             }
             let peer = facts.peer.map(Cow::Owned).or_else(|| peer_field(record));
             self.count_matches(line, record, &matches, peer.as_deref());
@@ -184,7 +187,7 @@ impl Scanner<'_> {
         // the panic is taken to be etcd's own.
         // etcd returns an `etcdserver:` error to a client, which may panic with it.
         let is_from_kubernetes = line.meta.producer == Producer::Kubernetes
-            || matches!(self.stats.format, None | Some(Format::GoLog))
+            || !self.has_own_records
                 && !self.has_bare_messages
                 && record.message.starts_with("panic: etcdserver: ")
             || self.stats.starts == 0 && record.message == "panic: context deadline exceeded";
@@ -235,6 +238,17 @@ impl Scanner<'_> {
                 });
             }
         }
+        // etcd's scheduler catches a panic of its jobs, and logs it with a message of its own.
+        let caught = record.field("panic");
+        if caught.is_some() && self.run.panics.len() < MAX_PANICS_PER_RUN {
+            let stacktrace = unescape(record.stacktrace);
+            let functions = functions_in(&stacktrace).take(MAX_FRAMES_PER_PANIC);
+            self.run.panics.push(PanicTrace {
+                evidence: evidence.clone(),
+                functions: functions.map(sanitize).collect(),
+            });
+        }
+        let has_panicked = header.format == Format::GoPanic || caught.is_some();
         self.forget_superseded_failure(matches);
         // Under systemd, etcd 3.4 logs its fatal error without a level. When systemd reports the exit, the
         // bare message on the previous line is therefore taken as the error.
@@ -242,7 +256,7 @@ impl Scanner<'_> {
         let follows_message =
             reporter == ExitReporter::Supervisor && self.last_bare_line + 1 == self.stats.lines;
         let last_message = (follows_message && !message.is_empty()).then(|| Cow::from(message));
-        let error = record.field("error").or(last_message);
+        let error = record.field("error").or(caught).or(last_message);
         let failure = self.run.summary.failure.get_or_insert_with(|| Failure {
             evidence: evidence.clone(),
             error: error.map(|error| sanitize(&error)),
@@ -251,7 +265,7 @@ impl Scanner<'_> {
             has_fatal_level: false,
             ids: Vec::new(),
         });
-        failure.panicked |= header.format == Format::GoPanic;
+        failure.panicked |= has_panicked;
         failure.has_fatal_level |= header.level == Some(Level::Fatal);
         for matched in matches {
             let id = &self.catalogue.signatures()[matched.signature_index].id;

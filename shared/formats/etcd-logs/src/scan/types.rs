@@ -85,6 +85,8 @@ pub enum ExitReporter {
     Host,
     /// systemd, which does not know why the process exited.
     Supervisor,
+    /// Another program, which panicked in its own code. It may embed etcd.
+    Program,
 }
 
 /// An abnormal exit of the process.
@@ -128,6 +130,9 @@ pub struct RunSummary {
     /// Space was freed after a NOSPACE alarm, but this release does not log whether it was disarmed.
     #[serde(rename = "alarm_unconfirmed")]
     pub awaits_disarm: bool,
+    /// Whether a client of etcd has panicked since the member was last seen working.
+    #[serde(skip)]
+    pub has_client_panic: bool,
     pub failure: Option<Failure>,
 }
 
@@ -194,6 +199,12 @@ pub struct LogStats {
     /// Whether the log has lines of the script that Bitnami's image runs before etcd.
     #[serde(skip)]
     pub has_setup_lines: bool,
+    /// Whether the etcd snap runs this member.
+    #[serde(skip)]
+    pub is_snap: bool,
+    /// Whether a k3s server has opened an SQLite database.
+    #[serde(skip)]
+    pub has_sqlite: bool,
     /// Whether a bundle shows that this etcd is not the one behind Kubernetes.
     #[serde(skip)]
     pub is_of_application: bool,

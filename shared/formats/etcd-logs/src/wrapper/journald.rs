@@ -43,7 +43,9 @@ pub(super) fn strip_header(line: &str) -> Option<Unwrapped<'_>> {
             unwrapped.meta.etcd_pid = word
                 .strip_prefix("etcd[")
                 .and_then(|it| it.strip_suffix("]:")?.parse().ok());
-            unwrapped.meta.producer = producer_of(program, text);
+            let producer = producer_of(program, text);
+            unwrapped.meta.producer = producer;
+            unwrapped.meta.note_program(program, producer, text);
             return Some(unwrapped);
         }
         // A word before the tag must be a zone or a host, and the last such word is the host.

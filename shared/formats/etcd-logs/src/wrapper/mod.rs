@@ -15,6 +15,7 @@ pub(crate) use journald::producer_of;
 pub(crate) use kubelet::concerns_start;
 pub use parse_line::parse_line;
 pub(crate) use prefix::{log_stem, member_label_in_prefix};
+pub(crate) use runtime::OPENS_SQLITE;
 pub(crate) use unwrap::{LineMetadata, Producer, SplitLineJoiner, Unwrapped, unwrap_line};
 pub use writer::is_etcd_tool;
 pub(crate) use writer::{is_etcd_source, names_etcd, names_other_pod};

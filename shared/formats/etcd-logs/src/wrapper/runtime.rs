@@ -9,6 +9,26 @@ use crate::format::json::{split_string, unescape};
 use crate::format::{parse_rfc3339, time_of_day};
 use crate::line::{Level, Wrapper};
 
+/// What k3s logs if it keeps its data in SQLite instead of etcd.
+pub(crate) const OPENS_SQLITE: &str = "Configuring sqlite3 database";
+/// Many programs use logrus and are clients of etcd. k3s and RKE2 introduce etcd's errors with these words.
+const RANCHER_WORDS: &[&str] = &[
+    "k3s",
+    "rke2",
+    "kubernetes",
+    "Shutdown request",
+    "bootstrap",
+    "data store",
+    "datastore",
+    "etcd c",
+    "etcd m",
+    "etcd s",
+    "alarm",
+    "defragment",
+    "learner",
+    "snapshot",
+];
+
 /// Docker splits lines at this length.
 const DOCKER_PART_BYTES: usize = 16 * 1024;
 
@@ -79,6 +99,14 @@ pub(super) fn strip_logrus(line: &str) -> Option<Unwrapped<'_>> {
             let is_exit = matches!(level, "fatal" | "panic")
                 || unwrapped.text.starts_with("Shutdown request received: ")
                     && !unwrapped.text.contains("context canceled");
+            let mut fields = ["error=\"", "err=\""]
+                .iter()
+                .filter_map(|it| rest.split_once(it));
+            if let Some((error, _)) = fields.find_map(|(_, value)| split_string(value))
+                && error.contains("etcdserver: ")
+            {
+                unwrapped.text = format!("{}: {}", unwrapped.text, unescape(error)).into();
+            }
             return Some(classify_rancher_message(unwrapped, is_exit));
         }
     };
@@ -107,12 +135,18 @@ fn classify_rancher_message(mut unwrapped: Unwrapped<'_>, is_fatal: bool) -> Unw
         "Kubelet exited: ",
         "Starting k3s v",
         "Starting rke2 v",
+        OPENS_SQLITE,
     ];
     // A `Running …` line lists another component's flags, which include its etcd endpoints.
     let is_about_etcd = !unwrapped.text.starts_with("Running ")
         && topics.iter().any(|topic| unwrapped.text.contains(topic));
     unwrapped.meta.header.level = is_fatal.then_some(Level::Fatal);
+    let is_of_any_client = unwrapped
+        .text
+        .split_once("etcdserver: ")
+        .is_some_and(|(before, _)| !RANCHER_WORDS.iter().any(|it| before.contains(it)));
     unwrapped.meta.producer = match (is_about_etcd, is_fatal) {
+        (true, _) if is_of_any_client => Producer::Kubernetes,
         (true, _) => Producer::Rancher,
         (false, true) => Producer::RancherExit,
         (false, false) => Producer::Irrelevant,

@@ -3,6 +3,8 @@
 //! Removes the wrappers of a line: the prefixes and envelopes that runtimes, journals and log viewers add.
 
 use std::borrow::Cow;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::num::NonZeroU32;
 
 use jiff::Timestamp;
 
@@ -38,7 +40,7 @@ pub(crate) enum Producer {
     Rancher,
     /// k3s or RKE2, exiting for a reason that does not mention etcd.
     RancherExit,
-    /// A Kubernetes component, about etcd or about its own exit.
+    /// A Kubernetes component or another client, about etcd or about its own exit.
     Kubernetes,
     /// The kubelet or systemd, possibly about a failure to start etcd. Only such a failure counts.
     Starter,
@@ -77,6 +79,10 @@ pub(crate) struct LineMetadata {
     pub(crate) day: Option<u8>,
     /// The process id in such a header, if the program is etcd.
     pub(crate) etcd_pid: Option<u32>,
+    /// Identifies a program with an unfamiliar name, which may embed etcd.
+    pub(crate) unfamiliar_program: Option<NonZeroU32>,
+    /// Whether such a header names the etcd snap.
+    pub(crate) is_snap: bool,
     pub(crate) producer: Producer,
     /// Whether the line ends at the width where a pager truncated the file.
     pub(crate) truncated: bool,
@@ -99,6 +105,16 @@ impl LineMetadata {
             }
             (line_time, outer) => line_time.or(outer),
         }
+    }
+
+    /// Records what the journal's name for the line's program shows, apart from its [`Producer`].
+    pub(crate) fn note_program(&mut self, program: &str, producer: Producer, text: &str) {
+        if producer == Producer::Unfamiliar {
+            let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(program);
+            self.unfamiliar_program = NonZeroU32::new(hash as u32);
+        }
+        self.is_snap |= program.trim_prefix("snap.").starts_with("etcd.etcd")
+            || producer == Producer::SystemdExit && text.starts_with("snap.etcd.");
     }
 
     pub(crate) fn is_irrelevant(&self) -> bool {
@@ -139,6 +155,8 @@ impl<'l> Unwrapped<'l> {
             undated_seconds: None,
             day: None,
             etcd_pid: None,
+            unfamiliar_program: None,
+            is_snap: false,
             producer: Producer::MaybeEtcd,
             truncated: false,
         };
@@ -170,6 +188,8 @@ impl<'l> Unwrapped<'l> {
         meta.wrapper_time = outer.wrapper_time.or(meta.wrapper_time);
         meta.day = outer.day.or(meta.day);
         meta.etcd_pid = outer.etcd_pid.or(meta.etcd_pid);
+        meta.unfamiliar_program = outer.unfamiliar_program.or(meta.unfamiliar_program);
+        meta.is_snap |= outer.is_snap;
         meta.undated_seconds = outer.undated_seconds.or(meta.undated_seconds);
         if meta.producer == Producer::MaybeEtcd {
             meta.producer = outer.producer;
@@ -184,6 +204,9 @@ impl<'l> Unwrapped<'l> {
     #[cold]
     pub(crate) fn judge_unfamiliar(&mut self) {
         let header = self.meta.header;
+        if self.meta.producer == Producer::Rancher && self.text.contains("etcdserver: ") {
+            self.meta.producer = Producer::Kubernetes;
+        }
         let is_relevant = match self.meta.producer {
             Producer::Etcd => true,
             _ if header.format.is_structured() => self.is_etcd_record(),

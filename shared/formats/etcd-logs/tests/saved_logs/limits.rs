@@ -31,6 +31,14 @@ fn input_beyond_a_limit_is_refused_by_naming_the_limit() {
 }
 
 #[test]
+fn the_hole_that_copytruncate_leaves_is_no_line() {
+    let hole = "\0".repeat(9 << 20);
+    for log in [hole.clone() + &crash(0), ready(0) + &hole + &crash(1)] {
+        assert_eq!(cause(&diagnose(log)), "wal-snap");
+    }
+}
+
+#[test]
 fn a_line_longer_than_a_block_is_read() {
     let fields = format!(
         r#","request":"{}","error":"wal: crc mismatch""#,
