@@ -162,7 +162,7 @@ fn the_printed_repair_pastes_into_powershell_and_an_old_run_is_resumed() {
     ]));
     let is_finished = || journal().unwrap().contains(r#""event":"finished""#);
     assert!(!is_finished());
-    wine.expect("kubectl-etcd_replace resume --yes", 0, "");
+    wine.expect("kubectl-etcd_replace resume", 0, "");
     assert!(is_finished());
     lab.assert_consistent();
 }
