@@ -15,9 +15,10 @@ mod transcript;
 
 use std::path::Path;
 
-use incidents::script::{Platform, Script};
+use incidents::script::{Cluster, Platform, Release, Script};
 use incidents::simulated::{play, scripts};
 use incidents::{Incident, outline};
+use lab::setup::EtcdRelease;
 use lab::{Lab, LabSpec, Scenarios, Shape};
 
 use self::containers::Containers;
@@ -27,10 +28,20 @@ use self::systemd::Systemd;
 /// Starts a lab, and plays the lines of a script without ending the incident.
 pub fn incident(name: &str, text: &str) -> Incident<Real<Systemd>> {
     let (first, rest) = text.split_once('\n').unwrap();
-    let cluster = first.parse::<Script>().unwrap().cluster;
+    let mut cluster = first.parse::<Script>().unwrap().cluster;
+    use_given_release(&mut cluster);
     let mut incident = Real::incident(Systemd::start(name, cluster), cluster);
     incident.play(rest).unwrap();
     incident
+}
+
+/// The first release in `LAB_ETCD_DIR` takes the place of the usual one, in the simulation too.
+fn use_given_release(cluster: &mut Cluster) {
+    if let Some(given) = EtcdRelease::given().first()
+        && cluster.release == Release::V3_5_30
+    {
+        cluster.release = platform::simulated_as(given);
+    }
 }
 
 fn play_on(nodes: impl platform::Platform, script: &Script) -> String {
@@ -66,6 +77,15 @@ impl Group {
 fn check(platform: Platform, group: Group) {
     let mut all = scripts();
     all.retain(|(name, it)| Group::of(name) == group && it.platforms.contains(&platform));
+    all.retain_mut(|(name, Script { cluster, .. })| {
+        use_given_release(cluster);
+        let is_at_hand = |node| platform::programs_of(cluster.release_on(node)).is_some();
+        let can_run = cluster.nodes().all(is_at_hand);
+        if !can_run {
+            println!("{name} is left out, because LAB_ETCD_DIR lacks its release");
+        }
+        can_run
+    });
     let all = match group {
         Group::Sample => lab::sample(all, |it| it.0.clone()),
         Group::Guard => all,

@@ -30,7 +30,7 @@ impl Containers {
             .replace(|it: char| !it.is_ascii_digit(), "");
         let spec = LabSpec::named(format!("scripts{name}")).without_api();
         let mut spec = spec.with_short_elections().members(cluster.size);
-        (spec.nodes, spec.etcd.release) = (cluster.size, platform::release_of(cluster));
+        (spec.nodes, spec.etcd.release) = (cluster.size, platform::release_on(cluster, Node(0)));
         if let Some(count) = cluster.snapshot_count {
             let flag = ("snapshot-count".to_owned(), count.to_string());
             spec.etcd.flags.push(flag);
@@ -41,7 +41,8 @@ impl Containers {
     }
 
     pub fn kubeadm(cluster: Cluster) -> Self {
-        assert_eq!(cluster.to_string(), "cluster 3 etcd=3.5.30");
+        let expected = format!("cluster 3 etcd={}", cluster.release.version());
+        assert_eq!(cluster.to_string(), expected);
         let lab = Lab::shared(LabSpec::kubeadm("kubeadm")).unwrap();
         let site = Self::new(platform::ssh_flags(cluster), lab);
         fs::copy(site.lab.kubeconfig(), site.user.file("kubeconfig")).unwrap();

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use incidents::script::{Cluster, Control, Node, Release};
 use incidents::site::Link;
-use lab::setup::EtcdRelease;
+use lab::setup::{EtcdBinaries, EtcdRelease};
 use lab::{Run, User};
 
 /// The methods are those of [`incidents::site::Site`].
@@ -28,6 +28,10 @@ pub trait Platform {
         panic!("this platform cannot set {variable}");
     }
 
+    fn install(&mut self, _: Node, _: &EtcdBinaries) {
+        panic!("this platform cannot change the release");
+    }
+
     fn cut_power(&mut self, _: Node) {
         panic!("this platform cannot cut the power");
     }
@@ -37,12 +41,31 @@ pub trait Platform {
     }
 }
 
-pub fn release_of(cluster: Cluster) -> EtcdRelease {
-    EtcdRelease::given_or(match cluster.release {
-        Release::V3_4_23 => EtcdRelease::Bookworm,
-        Release::V3_5_16 => EtcdRelease::Trixie,
-        Release::V3_5_30 => EtcdRelease::Sid,
-    })
+/// The simulated release that stands for the programs in a directory.
+pub fn simulated_as(given: &EtcdRelease) -> Release {
+    let version = EtcdBinaries::of(given).unwrap().version;
+    let is_same_minor = |it: &Release| version.starts_with(it.minor());
+    Release::ALL
+        .into_iter()
+        .rfind(is_same_minor)
+        .unwrap_or(Release::V3_7)
+}
+
+/// No package has 3.6 or 3.7, so the run must provide them.
+pub fn programs_of(release: Release) -> Option<EtcdRelease> {
+    let mut given = EtcdRelease::given().into_iter();
+    given
+        .find(|it| simulated_as(it) == release)
+        .or(match release {
+            Release::V3_4_23 => Some(EtcdRelease::Bookworm),
+            Release::V3_5_16 => Some(EtcdRelease::Trixie),
+            Release::V3_5_30 => Some(EtcdRelease::Sid),
+            Release::V3_6 | Release::V3_7 => None,
+        })
+}
+
+pub fn release_on(cluster: Cluster, node: Node) -> EtcdRelease {
+    programs_of(cluster.release_on(node)).unwrap()
 }
 
 pub fn ssh_flags(cluster: Cluster) -> String {

@@ -12,14 +12,14 @@ use base64::engine::general_purpose::STANDARD;
 use incidents::Incident;
 use incidents::ledger::{Ledger, PREFIX};
 use incidents::pause::{Pause, Progress};
-use incidents::script::{Cluster, Control, Node};
+use incidents::script::{Cluster, Control, Node, Release};
 use incidents::site::{Change, Keys, Link, Member, Output, Server, Site, Transaction};
 use lab::setup::EtcdBinaries;
 use lab::{Leash, Run, Running};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::platform::{Platform, release_of};
+use super::platform::{Platform, programs_of, release_on};
 
 const ALONE_URL: &str = "http://127.0.0.1:12379";
 const WRITE_INTERVAL: Duration = Duration::from_millis(200);
@@ -30,19 +30,20 @@ pub struct Real<P> {
     /// The writer's ledger, and the node that it tries next.
     writer: Option<(Ledger, Node)>,
     cluster: Cluster,
-    binaries: EtcdBinaries,
+    binaries: Vec<EtcdBinaries>,
     scratch: TempDir,
     pub platform: P,
 }
 
 impl<P: Platform> Real<P> {
     pub fn incident(platform: P, cluster: Cluster) -> Incident<Self> {
+        let binaries = |node| EtcdBinaries::of(&release_on(cluster, node)).unwrap();
         let site = Self {
             paused: None,
             alone: None,
             writer: None,
             cluster,
-            binaries: EtcdBinaries::of(&release_of(cluster)).unwrap(),
+            binaries: cluster.nodes().map(binaries).collect(),
             scratch: tempfile::tempdir().unwrap(),
             platform,
         };
@@ -88,12 +89,12 @@ impl<P: Platform> Real<P> {
     fn etcdctl(&self, server: Server) -> Run {
         let etcdctl = match server {
             Server::Service(node) => self.platform.etcdctl(node),
-            Server::Alone(_) => Run::new("nsenter")
+            Server::Alone(node) => Run::new("nsenter")
                 .arg(format!(
                     "--net=/proc/{}/ns/net",
                     self.alone.as_ref().unwrap().id()
                 ))
-                .arg(&self.binaries.etcdctl)
+                .arg(&self.binaries[node.0].etcdctl)
                 .args(["--endpoints", ALONE_URL]),
         };
         etcdctl.args(["--dial-timeout=3s", "--command-timeout=3s"])
@@ -173,6 +174,11 @@ impl<P: Platform> Site for Real<P> {
         self.platform.set(node, variable, value);
     }
 
+    fn install(&mut self, node: Node, release: Release) {
+        self.binaries[node.0] = EtcdBinaries::of(&programs_of(release).unwrap()).unwrap();
+        self.platform.install(node, &self.binaries[node.0]);
+    }
+
     fn cut_power(&mut self, node: Node) {
         self.platform.cut_power(node);
     }
@@ -192,7 +198,7 @@ impl<P: Platform> Site for Real<P> {
     fn restore(&mut self, node: Node, nodes: &[Node], snapshot: &Path, directory: &str) {
         let peer = |it: &Node| format!("{}={}", self.member_name(*it), self.peer_url(*it));
         let peers = Vec::from_iter(nodes.iter().map(peer)).join(",");
-        let binaries = &self.binaries;
+        let binaries = &self.binaries[node.0];
         Run::new(binaries.etcdutl.as_ref().unwrap_or(&binaries.etcdctl))
             .args(["snapshot", "restore", "--name", &self.member_name(node)])
             .args(["--initial-cluster", &peers])
@@ -210,7 +216,7 @@ impl<P: Platform> Site for Real<P> {
             r#"ip link set lo up && exec "$@""#,
             "sh",
         ])
-        .arg(&self.binaries.etcd)
+        .arg(&self.binaries[node.0].etcd)
         .args(["--force-new-cluster", "--name", &self.member_name(node)])
         .args(["--listen-peer-urls", "http://127.0.0.1:12380"])
         .args(["--listen-client-urls", ALONE_URL])

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use incidents::script::{Cluster, Control, Node, Origin};
 use incidents::site::{Link, set_in_file};
+use lab::setup::EtcdBinaries;
 use lab::{Run, ServiceLab, User};
 
 use super::platform::{self, Platform};
@@ -27,7 +28,8 @@ impl Systemd {
             Origin::Founded => ServiceLab::founded,
             Origin::Grown => ServiceLab::grown,
         };
-        let lab = start(name, cluster.size, platform::release_of(cluster), &script).unwrap();
+        let releases = Vec::from_iter(cluster.nodes().map(|it| platform::release_on(cluster, it)));
+        let lab = start(name, &releases, &script).unwrap();
         let user = User::new(platform::ssh_flags(cluster), &lab.directory().join("bin"));
         let user = user.timeouts("2s", "3s");
         Self { lab, user }
@@ -87,6 +89,11 @@ impl Platform for Systemd {
     fn set(&mut self, node: Node, variable: &str, value: &str) {
         let path = self.lab.node(node.0).host_path(SETTINGS_FILE);
         set_in_file(&path, variable, value);
+    }
+
+    fn install(&mut self, node: Node, binaries: &EtcdBinaries) {
+        let (style, node) = (self.lab.style(node.0), self.lab.node(node.0));
+        style.install_programs(node, binaries).unwrap();
     }
 
     fn cut_power(&mut self, node: Node) {

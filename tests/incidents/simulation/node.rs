@@ -18,6 +18,7 @@ pub const SETTINGS_FILE: &str = "/etc/etcd/etcd.env";
 pub const UNIT_FILE: &str = "/etc/systemd/system/etcd.service";
 pub const ETCD: &str = "/usr/bin/etcd";
 pub const ETCDCTL: &str = "/usr/bin/etcdctl";
+pub const ETCDUTL: &str = "/usr/bin/etcdutl";
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum UnitState {
@@ -65,7 +66,7 @@ impl Machine {
     pub fn install(node: Node, cluster: Cluster, root: PathBuf) -> Self {
         let machine = Self {
             node,
-            release: cluster.release,
+            release: cluster.release_on(node),
             root,
             state: UnitState::Inactive,
             restarts: 0,
@@ -98,7 +99,8 @@ impl Machine {
         );
         machine.write("/proc/sys/kernel/hostname", &format!("{node}\n"));
         machine.write("/proc/self/mounts", "/dev/sda / ext4 rw 0 0\n");
-        for program in [ETCD, ETCDCTL] {
+        let offline_tool = (machine.release >= Release::V3_6).then_some(ETCDUTL);
+        for program in [ETCD, ETCDCTL].into_iter().chain(offline_tool) {
             machine.write(program, "\x7fELF");
             fs::set_permissions(machine.path(program), fs::Permissions::from_mode(0o755)).unwrap();
         }

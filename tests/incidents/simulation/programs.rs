@@ -12,7 +12,7 @@ use incidents::script::{Control, Node, Release};
 
 use crate::simulation::clock;
 use crate::simulation::etcd::{Pid, restore_snapshot};
-use crate::simulation::node::{ETCD, ETCDCTL, UNIT_FILE, address};
+use crate::simulation::node::{ETCD, ETCDCTL, ETCDUTL, UNIT_FILE, address};
 use crate::simulation::results::Input;
 use crate::simulation::workstation::keeping_quorum;
 use crate::simulation::world::{TICK, World, world};
@@ -234,12 +234,23 @@ impl World {
             ["kubelet", ..] => Output::failed(NOT_INSTALLED, ""),
             [ETCD, "--version"] => Output::of(format!("etcd Version: {version}\n")),
             [ETCD, "--help"] => Output::default(),
-            [ETCDCTL, "version"] => Output::of(format!("etcdctl version: {version}\n")),
-            [ETCDCTL, "snapshot", "restore", "--help"] => Output::of(match machine.release {
-                Release::V3_4_23 => "--initial-cluster-token",
-                Release::V3_5_16 | Release::V3_5_30 => "--initial-cluster-token --bump-revision",
-            }),
-            [ETCDCTL, "snapshot", "restore", snapshot, ref arguments @ ..] => {
+            [ETCDCTL | ETCDUTL, "version"] => Output::of(format!("etcdctl version: {version}\n")),
+            [ETCDCTL, "snapshot", "restore", ..] if machine.release >= Release::V3_6 => {
+                Output::failed(1, "Error: unknown flag")
+            }
+            [ETCDCTL | ETCDUTL, "snapshot", "restore", "--help"] => {
+                Output::of(match machine.release {
+                    Release::V3_4_23 => "--initial-cluster-token",
+                    _ => "--initial-cluster-token --bump-revision",
+                })
+            }
+            [
+                ETCDCTL | ETCDUTL,
+                "snapshot",
+                "restore",
+                snapshot,
+                ref arguments @ ..,
+            ] => {
                 let result = restore_snapshot(
                     &machine.path(snapshot),
                     &machine.settings_with(flags(arguments)),

@@ -9,7 +9,7 @@ use std::time::Duration;
 use etcd_client::proto as pb;
 use incidents::ledger::{Ledger, PREFIX};
 use incidents::pause::{self, Pause};
-use incidents::script::{Cluster, Control, Disk, Node, Origin};
+use incidents::script::{Cluster, Control, Disk, Node, Origin, Release};
 use incidents::site::{Change, Keys, Link, Member, Output, Server, Site, Transaction, set_in_file};
 use prost::Message;
 
@@ -213,6 +213,10 @@ impl Site for Simulated {
     fn set(&mut self, node: Node, variable: &str, value: &str) {
         set_in_file(&world().machine(node).path(SETTINGS_FILE), variable, value);
         self.sync_files();
+    }
+
+    fn install(&mut self, node: Node, release: Release) {
+        world().machine(node).release = release;
     }
 
     fn cut_power(&mut self, node: Node) {

@@ -27,9 +27,10 @@ struct Generator {
 
 pub fn incident(seed: u64) -> Script {
     let mut random = Rng::with_seed(seed);
-    let cluster = Cluster {
+    let mut cluster = Cluster {
         size: if random.u8(..6) == 0 { 5 } else { 3 },
         release: random.choice(Release::ALL).unwrap(),
+        other_release: None,
         origin: if random.u8(..4) == 0 {
             Origin::Grown
         } else {
@@ -37,6 +38,14 @@ pub fn incident(seed: u64) -> Script {
         },
         snapshot_count: (random.u8(..3) == 0).then_some(10),
     };
+    // An older release could not have joined a newer one, and 3.6 needs a later 3.5 than ours.
+    if cluster.origin == Origin::Founded && random.bool() {
+        cluster.other_release = match cluster.release {
+            Release::V3_6 => Some(Release::V3_7),
+            Release::V3_7 => Some(Release::V3_6),
+            _ => None,
+        };
+    }
     let mut nodes = Vec::from_iter(cluster.nodes());
     random.shuffle(&mut nodes);
     let lines = vec![cluster.to_string()];

@@ -21,17 +21,31 @@ pub enum Release {
     V3_4_23,
     V3_5_16,
     V3_5_30,
+    V3_6,
+    V3_7,
 }
 
 impl Release {
-    pub const ALL: [Self; 3] = [Self::V3_4_23, Self::V3_5_16, Self::V3_5_30];
+    pub const ALL: [Self; 5] = [
+        Self::V3_4_23,
+        Self::V3_5_16,
+        Self::V3_5_30,
+        Self::V3_6,
+        Self::V3_7,
+    ];
 
     pub fn version(self) -> &'static str {
         match self {
             Self::V3_4_23 => "3.4.23",
             Self::V3_5_16 => "3.5.16",
             Self::V3_5_30 => "3.5.30",
+            Self::V3_6 => "3.6.18",
+            Self::V3_7 => "3.7.5",
         }
+    }
+
+    pub fn minor(self) -> &'static str {
+        &self.version()[..3]
     }
 }
 
@@ -39,7 +53,8 @@ impl FromStr for Release {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let known = Self::ALL.into_iter().find(|it| it.version() == text);
+        let is_named = |it: &Self| [it.version(), it.minor()].contains(&text);
+        let known = Self::ALL.into_iter().rfind(is_named);
         known.ok_or_else(|| format!("etcd {text:?} is not simulated"))
     }
 }
@@ -80,6 +95,8 @@ impl FromStr for Platform {
 pub struct Cluster {
     pub size: usize,
     pub release: Release,
+    /// The release of n2, n4 and n6, if the cluster is in the middle of an upgrade.
+    pub other_release: Option<Release>,
     pub origin: Origin,
     /// etcd's `--snapshot-count`, unless it is the default.
     pub snapshot_count: Option<u64>,
@@ -88,6 +105,11 @@ pub struct Cluster {
 impl Cluster {
     pub fn nodes(&self) -> impl Iterator<Item = Node> + use<> {
         (0..self.size).map(Node)
+    }
+
+    pub fn release_on(&self, node: Node) -> Release {
+        let other = self.other_release.filter(|_| node.0 % 2 == 1);
+        other.unwrap_or(self.release)
     }
 }
 
@@ -225,6 +247,9 @@ impl FromStr for Script {
 impl fmt::Display for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "cluster {} etcd={}", self.size, self.release.version())?;
+        if let Some(other) = self.other_release {
+            write!(f, "+{}", other.version())?;
+        }
         if self.origin == Origin::Grown {
             write!(f, " grown")?;
         }
@@ -270,6 +295,7 @@ fn parse_first_line(line: &str) -> Result<Script, String> {
     let mut cluster = Cluster {
         size: number(size)?,
         release: Release::V3_5_30,
+        other_release: None,
         origin: Origin::Founded,
         snapshot_count: None,
     };
@@ -279,6 +305,9 @@ fn parse_first_line(line: &str) -> Result<Script, String> {
     let mut platforms = vec![Platform::Simulated, Platform::Systemd];
     for option in options {
         match option.split_once('=') {
+            Some(("etcd", both)) if let Some((one, other)) = both.split_once('+') => {
+                (cluster.release, cluster.other_release) = (one.parse()?, Some(other.parse()?));
+            }
             Some(("etcd", version)) => cluster.release = version.parse()?,
             Some(("snapshot-count", count)) => cluster.snapshot_count = Some(number(count)?),
             Some(("platform", list)) => {

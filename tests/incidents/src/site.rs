@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::ledger::Ledger;
 use crate::pause::{Pause, Progress};
-use crate::script::{Control, Disk, Node};
+use crate::script::{Control, Disk, Node, Release};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Server {
@@ -83,6 +83,8 @@ pub trait Site {
     /// Sets a variable such as `ETCD_NAME` for the member's next start, or removes it if the value is empty.
     fn set(&mut self, node: Node, variable: &str, value: &str);
     fn cut_power(&mut self, node: Node);
+    /// Installs another release for the member's next start.
+    fn install(&mut self, node: Node, release: Release);
     fn inject(&mut self, _: Node, fault: &str) -> Result<(), String> {
         Err(format!("this site lacks the fault {fault}"))
     }

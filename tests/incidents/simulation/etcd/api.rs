@@ -248,9 +248,9 @@ impl Network {
                 return Err(NOT_STARTED);
             }
             let needed = match server.settings.release {
-                Release::V3_5_30 if request.is_learner => server.membership.quorum(),
-                Release::V3_5_30 => new_quorum.min(voters.len()),
                 Release::V3_4_23 | Release::V3_5_16 => voters.len(),
+                _ if request.is_learner => server.membership.quorum(),
+                _ => new_quorum.min(voters.len()),
             };
             if connected < needed {
                 return Err(UNHEALTHY);
@@ -302,8 +302,12 @@ impl Network {
             "/version" => (
                 200,
                 format!(
-                    r#"{{"etcdserver":"{version}","etcdcluster":"{}.0"}}"#,
-                    &version[..3]
+                    r#"{{"etcdserver":"{version}","etcdcluster":"{}"}}"#,
+                    server
+                        .membership
+                        .version
+                        .as_deref()
+                        .unwrap_or("not_decided")
                 ),
             ),
             _ if !server.is_ready => return None,
@@ -366,9 +370,15 @@ impl Server {
             raft_term: self.state.term,
             raft_applied_index: self.applied,
             is_learner: self.is_learner(),
+            storage_version: self.storage_version().unwrap_or_default(),
             errors,
             ..Default::default()
         }
+    }
+
+    fn storage_version(&self) -> Option<String> {
+        let stored = self.store.bucket("meta").get(&b"storageVersion"[..])?;
+        String::from_utf8(stored.clone()).ok()
     }
 
     fn range(&self, request: &pb::PbRangeRequest) -> Answer {
@@ -385,6 +395,10 @@ impl Server {
         }
         for record in kvs.iter_mut().filter(|_| request.keys_only) {
             record.value.clear();
+            // It answers from its index, which has no leases (etcd#21791).
+            if self.settings.release == Release::V3_7 {
+                record.lease = 0;
+            }
         }
         let more = request.limit > 0 && count > request.limit;
         Ok(pb::PbRangeResponse {

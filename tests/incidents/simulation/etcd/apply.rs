@@ -37,9 +37,36 @@ pub struct Request {
     pub alarm: Option<pb::PbAlarmRequest>,
     #[prost(message, required, tag = "100")]
     pub header: RequestHeader,
+    #[prost(message, optional, tag = "1300")]
+    pub version: Option<ClusterVersion>,
+    #[prost(message, optional, tag = "1301")]
+    pub publication: Option<Publication>,
 }
 
-/// A request of the v2 API, with which members publish their names and the cluster's version.
+#[derive(Clone, Message)]
+pub struct ClusterVersion {
+    #[prost(string, tag = "1")]
+    pub version: String,
+}
+
+/// `membershippb.ClusterMemberAttrSetRequest`.
+#[derive(Clone, Message)]
+pub struct Publication {
+    #[prost(uint64, tag = "1")]
+    pub member: u64,
+    #[prost(message, required, tag = "2")]
+    pub attributes: Attributes,
+}
+
+#[derive(Clone, Message)]
+pub struct Attributes {
+    #[prost(string, tag = "1")]
+    pub name: String,
+    #[prost(string, repeated, tag = "2")]
+    pub client_urls: Vec<String>,
+}
+
+/// A request of the v2 API, with which members before 3.6 publish their names and the cluster's version.
 #[derive(Message)]
 pub struct V2Request {
     #[prost(uint64, tag = "1")]
@@ -63,6 +90,13 @@ pub struct Lease {
     pub ttl: i64,
 }
 
+/// How a release ends if its cluster has the newer `version`.
+pub fn refuse_downgrade(release: Release, version: &str) -> Option<Exit> {
+    let fields = json!({"current-server-version": release.version(), "determined-cluster-version": &version[..3]});
+    let message = "invalid downgrade; server version is lower than determined cluster version";
+    (&version[..3] > release.minor()).then(|| Exit::panic(message, fields))
+}
+
 impl Server {
     pub(super) fn apply_committed(&mut self) {
         while self.applied < self.state.commit && self.exit.is_none() {
@@ -70,11 +104,11 @@ impl Server {
             self.applied = entry.index;
             self.apply(&entry);
         }
-        let count = self
-            .settings
-            .get("snapshot-count")
-            .parse()
-            .unwrap_or(100_000);
+        let usual = match self.settings.release >= Release::V3_6 {
+            true => 10_000,
+            false => 100_000,
+        };
+        let count = self.settings.get("snapshot-count").parse().unwrap_or(usual);
         if self.applied - self.snapshot_index > count {
             self.store.set_consistent_index(self.consistent_index);
             self.commit_database();
@@ -118,8 +152,32 @@ impl Server {
         } else if let Ok(request) = V2Request::decode(data)
             && request.method == "PUT"
         {
-            (request.id, self.apply_v2(&request, stores_members))
-        } else if is_new && let Ok(request) = Request::decode(data) {
+            match request.path.split('/').nth(3) {
+                Some(id) => {
+                    let id = u64::from_str_radix(id, 16).unwrap();
+                    let Member {
+                        name, client_urls, ..
+                    } = serde_json::from_str(&request.value).unwrap();
+                    self.publish(id, Attributes { name, client_urls }, stores_members);
+                    self.become_ready(request.id);
+                }
+                None => self.set_version(request.value, stores_members),
+            }
+            (request.id, Ok(Vec::new()))
+        } else if let Ok(mut request) = Request::decode(data) {
+            if let Some(ClusterVersion { version }) = request.version.take() {
+                self.set_version(version, is_new);
+            }
+            if let Some(publication) = request.publication.take() {
+                self.publish(publication.member, publication.attributes, is_new);
+                // A member whose log is behind its database gets no answer, and so does not serve.
+                if is_new {
+                    self.become_ready(request.header.id);
+                }
+            }
+            if !is_new {
+                return;
+            }
             (request.header.id, self.apply_v3(request))
         } else {
             return;
@@ -142,32 +200,34 @@ impl Server {
         }
     }
 
-    fn apply_v2(&mut self, request: &V2Request, is_stored: bool) -> Answer {
-        let id = request
-            .path
-            .split('/')
-            .nth(3)
-            .map(|it| u64::from_str_radix(it, 16).unwrap());
-        let Some(id) = id else {
-            self.membership.version = Some(request.value.clone());
-            if is_stored {
-                self.store
-                    .set("cluster", "clusterVersion", request.value.clone());
+    fn set_version(&mut self, version: String, is_stored: bool) {
+        if is_stored {
+            self.store.set("cluster", "clusterVersion", version.clone());
+            if version.as_str() >= Release::V3_6.minor() {
+                self.store.set("meta", "storageVersion", version.clone());
             }
-            return Ok(Vec::new());
-        };
+        }
+        self.exit = self
+            .exit
+            .take()
+            .or(refuse_downgrade(self.settings.release, &version));
+        self.membership.version = Some(version);
+    }
+
+    fn publish(&mut self, id: u64, attributes: Attributes, is_stored: bool) {
         if let Some(member) = self.membership.members.get_mut(&id) {
-            let published: Member = serde_json::from_str(&request.value).unwrap();
-            (member.name, member.client_urls) = (published.name, published.client_urls);
+            (member.name, member.client_urls) = (attributes.name, attributes.client_urls);
             if is_stored {
                 self.store_member(id);
             }
         }
-        if self.answers.contains_key(&request.id) && !self.is_ready {
+    }
+
+    fn become_ready(&mut self, request: u64) {
+        if self.answers.contains_key(&request) && !self.is_ready {
             self.is_ready = true;
             self.say("info", "ready to serve client requests", json!({}));
         }
-        Ok(Vec::new())
     }
 
     fn change_members(&mut self, change: &ConfChange, is_stored: bool) -> Answer {

@@ -10,7 +10,9 @@ use incidents::script::Release;
 use prost::Message as _;
 use serde_json::json;
 
-use super::apply::{Lease, Request, RequestHeader, V2Request, removal};
+use super::apply::{
+    Attributes, ClusterVersion, Lease, Publication, Request, RequestHeader, V2Request, removal,
+};
 use super::membership::Membership;
 use super::server::{Exit, Follower, Network, Pid, Role, Server};
 use super::wal::{Entry, HardState};
@@ -254,6 +256,24 @@ impl Network {
         }
         if has_leader {
             server.publish_at = now + REQUEST_TIMEOUT;
+            if server.settings.release >= Release::V3_6 {
+                let attributes = Attributes {
+                    name: server.settings.get("name").to_owned(),
+                    client_urls: vec![server.settings.get("advertise-client-urls").to_owned()],
+                };
+                let publication = Some(Publication {
+                    member: server.id(),
+                    attributes,
+                });
+                self.propose_request(
+                    pid,
+                    Request {
+                        publication,
+                        ..Request::default()
+                    },
+                );
+                return;
+            }
             let (settings, path) = (
                 &server.settings,
                 format!("/0/members/{:x}/attributes", server.id()),
@@ -269,10 +289,21 @@ impl Network {
         if !server.is_leader() || server.applied < server.last().index || !server.is_ready {
             return;
         }
-        if server.membership.version.is_none() {
-            let version = format!("{}.0", &server.settings.release.version()[..3]);
-            return self.propose_v2(pid, "/0/version".to_owned(), version);
+        if let Some(version) = self.next_version(pid) {
+            if self.server(pid).settings.release < Release::V3_6 {
+                return self.propose_v2(pid, "/0/version".to_owned(), version);
+            }
+            let version = Some(ClusterVersion { version });
+            self.propose_request(
+                pid,
+                Request {
+                    version,
+                    ..Request::default()
+                },
+            );
+            return;
         }
+        let server = self.server(pid);
         for lease in server.store.bucket("lease").clone().values() {
             let Lease { id, ttl } = Lease::decode(&lease[..]).unwrap();
             let first_deadline = now + Duration::from_secs(ttl.unsigned_abs());
@@ -293,6 +324,20 @@ impl Network {
                 );
             }
         }
+    }
+
+    /// The version of a cluster is that of its oldest member, and rises only while every member answers.
+    fn next_version(&self, pid: Pid) -> Option<String> {
+        let leader = &self.servers[&pid];
+        let (mut oldest, current) = (leader.settings.release, &leader.membership.version);
+        for id in leader.membership.members.keys() {
+            match self.peer(leader, *id) {
+                Some(peer) => oldest = oldest.min(self.servers[&peer].settings.release),
+                None if *id != leader.id() && current.is_some() => return None,
+                None => {}
+            }
+        }
+        Some(format!("{}.0", oldest.minor())).filter(|it| Some(it) > current.as_ref())
     }
 
     fn replicate(&mut self, pid: Pid) {

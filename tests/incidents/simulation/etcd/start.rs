@@ -8,6 +8,7 @@ use incidents::script::Release;
 use prost::Message as _;
 use serde_json::json;
 
+use super::apply::refuse_downgrade;
 use super::membership::{ConfChange, Member, Membership, REMOVE};
 use super::server::{Exit, Network, Role, Server, Settings, log_line};
 use super::store::{Store, Unreadable};
@@ -71,6 +72,11 @@ impl Network {
             )));
         }
 
+        if let Some(version) = &membership.version
+            && let Some(exit) = refuse_downgrade(settings.release, version)
+        {
+            return Err(exit);
+        }
         if contents.identity.member == 0 {
             return Err(Exit {
                 status: 2,
@@ -192,6 +198,13 @@ impl Network {
         {
             return Err(invalid("PeerURLs: no match found for existing member"));
         }
+        if existing
+            .version
+            .as_ref()
+            .is_some_and(|it| &it[..3] > settings.release.minor())
+        {
+            return Err(Exit::fatal("incompatible with current running cluster"));
+        }
         let member = existing
             .members
             .values()
@@ -245,7 +258,7 @@ impl Server {
     /// Discards what is not known to be committed, and removes all other members.
     fn force_new_cluster(&mut self) {
         // Earlier releases also discard entries that the database has already applied (etcd#20055).
-        if self.settings.release == Release::V3_5_30 {
+        if self.settings.release >= Release::V3_5_30 {
             self.state.commit = self.state.commit.max(self.consistent_index);
         }
         let commit = self.state.commit;

@@ -33,9 +33,16 @@ impl Default for EtcdRelease {
 }
 
 impl EtcdRelease {
-    /// The binaries in `LAB_ETCD_DIR`, or else `usual`.
+    /// The directories in `LAB_ETCD_DIR`, which has the form of `PATH`.
+    pub fn given() -> Vec<Self> {
+        let list = std::env::var_os("LAB_ETCD_DIR");
+        let paths = list.iter().flat_map(std::env::split_paths);
+        paths.map(Self::Directory).collect()
+    }
+
+    /// The first of those, or else `usual`.
     pub fn given_or(usual: Self) -> Self {
-        std::env::var_os("LAB_ETCD_DIR").map_or(usual, |path| Self::Directory(path.into()))
+        Self::given().into_iter().next().unwrap_or(usual)
     }
 
     /// All that the lab offers.

@@ -18,10 +18,10 @@ use crate::wait::{self, PATIENCE, at_once};
 
 const SHORT_ELECTIONS: &str = "sed -i -e /HEARTBEAT/d -e /ELECTION/d /etc/etcd/etcd.env; ";
 
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Origin {
-    Founded(EtcdRelease),
-    Grown(EtcdRelease),
+    Founded,
+    Grown,
     Adapted(Sandboxes),
 }
 
@@ -57,7 +57,8 @@ impl ServiceLab {
 
     /// Like [`Self::up`], but each node first runs `script`, which ends with a semicolon.
     pub fn after(name: &str, styles: &[Style], script: &str) -> Result<Self> {
-        Self::start(name, styles, script, Origin::Founded(EtcdRelease::Sid))
+        let release = EtcdRelease::given_or(EtcdRelease::Sid);
+        Self::start(name, styles, &[release], script, Origin::Founded)
     }
 
     /// Like [`Self::up`], with etcd's default timeouts on the nodes of [`Style::Etcdadm`].
@@ -67,26 +68,23 @@ impl ServiceLab {
 
     /// Like [`Self::with_short_elections`], with this release of etcd.
     pub fn on_release(name: &str, styles: &[Style], release: EtcdRelease) -> Result<Self> {
-        Self::start(name, styles, SHORT_ELECTIONS, Origin::Founded(release))
+        let release = EtcdRelease::given_or(release);
+        Self::start(name, styles, &[release], SHORT_ELECTIONS, Origin::Founded)
     }
 
     /// Like [`Self::with_short_elections`], but all except the first member join as learners, as under kubeadm.
-    /// Each node first runs `script`, which ends with a semicolon.
-    pub fn grown(name: &str, members: usize, release: EtcdRelease, script: &str) -> Result<Self> {
-        let (styles, script) = (
-            vec![Style::Etcdadm; members],
-            format!("{SHORT_ELECTIONS}{script}"),
-        );
-        Self::start(name, &styles, &script, Origin::Grown(release))
+    /// There is a node for each release, which first runs `script`. That ends with a semicolon.
+    pub fn grown(name: &str, releases: &[EtcdRelease], script: &str) -> Result<Self> {
+        let styles = vec![Style::Etcdadm; releases.len()];
+        let script = format!("{SHORT_ELECTIONS}{script}");
+        Self::start(name, &styles, releases, &script, Origin::Grown)
     }
 
     /// Like [`Self::grown`], but all members start together.
-    pub fn founded(name: &str, members: usize, release: EtcdRelease, script: &str) -> Result<Self> {
-        let (styles, script) = (
-            vec![Style::Etcdadm; members],
-            format!("{SHORT_ELECTIONS}{script}"),
-        );
-        Self::start(name, &styles, &script, Origin::Founded(release))
+    pub fn founded(name: &str, releases: &[EtcdRelease], script: &str) -> Result<Self> {
+        let styles = vec![Style::Etcdadm; releases.len()];
+        let script = format!("{SHORT_ELECTIONS}{script}");
+        Self::start(name, &styles, releases, &script, Origin::Founded)
     }
 
     /// Like [`Self::with_short_elections`], with three members of etcd 3.5.16. Before the first start, `script`
@@ -96,6 +94,7 @@ impl ServiceLab {
         Self::start(
             name,
             &[Style::Etcdadm; 3],
+            &[EtcdRelease::given_or(EtcdRelease::Trixie)],
             &script,
             Origin::Adapted(sandboxes),
         )
@@ -134,13 +133,19 @@ impl ServiceLab {
         Ok(())
     }
 
-    fn start(name: &str, styles: &[Style], before_start: &str, origin: Origin) -> Result<Self> {
+    /// The nodes take turns with the releases.
+    fn start(
+        name: &str,
+        styles: &[Style],
+        releases: &[EtcdRelease],
+        before_start: &str,
+        origin: Origin,
+    ) -> Result<Self> {
         ensure_tools()?;
-        let usual = match &origin {
-            Origin::Founded(release) | Origin::Grown(release) => release.clone(),
-            Origin::Adapted(_) => EtcdRelease::Trixie,
-        };
-        let binaries = EtcdBinaries::of(&EtcdRelease::given_or(usual))?;
+        let binaries: Vec<_> = releases
+            .iter()
+            .map(EtcdBinaries::of)
+            .collect::<Result<_>>()?;
         let run = TestRun::current();
         let spec = LabSpec::named(format!("{name}--{}", run.pid()));
         spec.check()?;
@@ -164,7 +169,7 @@ impl ServiceLab {
                 .collect(),
             styles: styles.to_vec(),
             ctl: EtcdCtl {
-                program: binaries.etcdctl.clone(),
+                program: binaries[0].etcdctl.clone(),
                 pki: Pki::make(&directory.join("pki"), "etcd-ca")?,
             },
             spec,
@@ -185,8 +190,9 @@ impl ServiceLab {
             if origin == Origin::Adapted(Sandboxes::Applied) {
                 machine::allow_sandboxes(node)?;
             }
+            let binaries = &binaries[node.index % binaries.len()];
             lab.style(node.index)
-                .install(node, &lab.nodes, pki, &binaries)?;
+                .install(node, &lab.nodes, pki, binaries)?;
             network.connect(node.index)?;
             node.in_network(["ip", "route", "del", "default"]).ok()?;
             machine::power_on(node, &lab.spec.name)
@@ -196,7 +202,7 @@ impl ServiceLab {
             if style.joins_itself() {
                 // Servers join one at a time.
                 lab.shell(index, &format!("{before_start}{enable}"))?;
-            } else if matches!(origin, Origin::Grown(_)) {
+            } else if origin == Origin::Grown {
                 lab.join(index, &format!("{before_start}{enable}"))?;
             } else {
                 let events = if *style == Style::Kubespray {

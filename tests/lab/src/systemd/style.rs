@@ -70,13 +70,8 @@ impl Style {
         matches!(self, Self::K3s | Self::Rke2)
     }
 
-    pub(super) fn install(
-        self,
-        node: &Node,
-        all: &[Node],
-        pki: &Pki,
-        binaries: &EtcdBinaries,
-    ) -> Result<()> {
+    /// A running etcd keeps its old program.
+    pub fn install_programs(self, node: &Node, binaries: &EtcdBinaries) -> Result<()> {
         let etcd = if self.joins_itself() {
             "usr/lib/stand-in/etcd"
         } else {
@@ -92,6 +87,17 @@ impl Style {
         {
             link(etcdutl, &node.folder().join("usr/bin/etcdutl"))?;
         }
+        Ok(())
+    }
+
+    pub(super) fn install(
+        self,
+        node: &Node,
+        all: &[Node],
+        pki: &Pki,
+        binaries: &EtcdBinaries,
+    ) -> Result<()> {
+        self.install_programs(node, binaries)?;
         let file = |path: &str, text: &str| write(&node.host_path(path), text);
         let unit = |service: &str| write_unit(node, self.unit(), service);
         let settings = self.settings(node, all);
