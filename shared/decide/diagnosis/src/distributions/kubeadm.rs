@@ -70,7 +70,7 @@ impl Procedures for Kubeadm {
         // kubeadm does not renew a CA, so openssl does that first.
         let mut commands = view.reissue_all(due, |file| file.role == CertificateRole::Ca);
         let renew = [
-            view.backup_file_command(DIRECTORY),
+            view.backup_directory_command(DIRECTORY),
             "kubeadm certs renew all".to_owned(),
         ];
         for (member, _) in due {
@@ -132,10 +132,8 @@ impl Procedures for Kubeadm {
         // Back up `DIRECTORY` as a whole. The kubelet would run a backup that was left beside a manifest.
         let paths = files.iter().map(String::as_str);
         let outside = paths.filter(|it| !it.starts_with(DIRECTORY));
-        let copies = outside
-            .chain([DIRECTORY])
-            .map(|it| view.backup_file_command(it));
-        let mut script = Vec::from_iter(copies);
+        let mut script = Vec::from_iter(outside.map(|it| view.backup_file_command(it)));
+        script.push(view.backup_directory_command(DIRECTORY));
         let mut files = Vec::from_iter(files.iter().map(String::as_str));
         let stays_stopped = view.stays_stopped_after_move(member);
         if stays_stopped && files.contains(&ACTIVE_MANIFEST) {

@@ -28,4 +28,10 @@ impl ClusterView<'_> {
         let copy = quote(&format!("{path}{}", self.backup_suffix()));
         format!("test -e {copy} || cp -aH {} {copy}", quote(path))
     }
+
+    /// The same for a directory. With `-H`, the `cp` of uutils 0.13 cannot copy one that is a link.
+    pub(crate) fn backup_directory_command(&self, path: &str) -> String {
+        let copy = quote(&format!("{path}{}", self.backup_suffix()));
+        format!("test -e {copy} || cp -a {}/. {copy}", quote(path))
+    }
 }
