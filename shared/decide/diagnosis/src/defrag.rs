@@ -12,6 +12,7 @@ use model::{AlarmKind, Distribution};
 use planner::{Choice, Command, Need, Refusal, RefusalId};
 
 use crate::blockers::{Candidate, quorum};
+use crate::distributions::HasProcedures as _;
 use crate::rules::{is_fragmented, is_near_quota, is_quota_guessed, may_shrink, quota_bytes};
 use crate::view::{ClusterView, MemberView, Target, labels};
 
@@ -100,7 +101,7 @@ impl ClusterView<'_> {
         self.has_nospace_alarm() && self.voters().any(MemberView::is_nearly_full)
     }
 
-    fn is_alarm_active(&self, kind: AlarmKind) -> bool {
+    pub(crate) fn is_alarm_active(&self, kind: AlarmKind) -> bool {
         self.alarms().iter().any(|alarm| alarm.kind == kind)
     }
 
@@ -175,6 +176,12 @@ impl ClusterView<'_> {
             let remedy = "Wait for that to finish, and schedule only one job for each cluster.";
             // `AnotherReplace` stands for any other run in progress.
             return vec![Refusal::new(RefusalId::AnotherReplace, sentence, remedy)];
+        }
+        if self.is_alarm_active(AlarmKind::NoSpace)
+            && let Some(remedy) = self.observation.procedures().answer_to(AlarmKind::NoSpace)
+        {
+            let sentence = "the cluster's operator answers this alarm itself";
+            return vec![Refusal::new(RefusalId::NotOursToChange, sentence, remedy)];
         }
         if self.quorum.healthy_voters < self.quorum.voters
             && let Some((_, remedy)) = self.larger_quota_plan()

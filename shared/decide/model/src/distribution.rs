@@ -24,6 +24,9 @@ pub enum Distribution {
     /// Released versions report every StatefulSet as `operator`.
     #[serde(rename = "operator", skip_deserializing)]
     StatefulSet,
+    /// The official operator, which they report in the same way.
+    #[serde(rename = "operator", skip_deserializing)]
+    EtcdOperator,
 }
 
 /// Each property lists every distribution, so that a new one does not compile until someone has decided.
@@ -43,58 +46,58 @@ impl Distribution {
     properties! {
         /// Whether a server without data adds itself to the cluster, as a learner and under a new name.
         joins_automatically: Rke2 K3s,
-            not: Kubeadm Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+            not: Kubeadm Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator EtcdOperator StatefulSet;
         /// Whether Rancher's server program runs etcd. It outlives its etcd, and has all settings on the node.
         has_rancher_server: Rke2 K3s,
-            not: Kubeadm Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+            not: Kubeadm Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator EtcdOperator StatefulSet;
         /// Whether a start issues certificates that are due, or that lack the node's address.
         renews_certificates_at_start: Rke2 K3s,
-            not: Kubeadm Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+            not: Kubeadm Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator EtcdOperator StatefulSet;
         /// Whether it sets the API server's `--etcd-servers` itself.
         sets_etcd_servers: Rke2 K3s,
-            not: Kubeadm Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+            not: Kubeadm Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator EtcdOperator StatefulSet;
         /// Whether a server must write keys to start, which it cannot do during an alarm.
         writes_to_start: Rke2 K3s,
-            not: Kubeadm Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+            not: Kubeadm Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator EtcdOperator StatefulSet;
         /// Whether a server exits if etcd pauses for longer than its lease lasts.
         exits_without_lease: K3s,
-            not: Kubeadm Kubespray Rke1 Rke2 K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+            not: Kubeadm Kubespray Rke1 Rke2 K0s Canonical Etcdadm OpenShift Kops Talos Operator EtcdOperator StatefulSet;
         /// Whether the kubelet of a static pod is a child of the server, and has no unit.
         starts_kubelet_in_server: Rke2,
-            not: Kubeadm Kubespray Rke1 K3s K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+            not: Kubeadm Kubespray Rke1 K3s K0s Canonical Etcdadm OpenShift Kops Talos Operator EtcdOperator StatefulSet;
         /// Whether a new machine runs `kubeadm join`.
         joins_with_kubeadm: Kubeadm,
-            not: Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+            not: Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Kops Talos Operator EtcdOperator StatefulSet;
         /// Whether the nodes have kubeadm's manifests, certificates and kubeconfigs.
         has_kubeadm_files: Kubeadm,
-            not: Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+            not: Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Kops Talos Operator EtcdOperator StatefulSet;
         /// Whether a file called etcd.yaml among the static pods must define etcd.
-        has_one_etcd_manifest: Kubeadm Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Talos Operator StatefulSet,
+        has_one_etcd_manifest: Kubeadm Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Talos Operator EtcdOperator StatefulSet,
             not: Kops;
         /// Whether the settings of a node lack the members that joined after it.
         omits_later_peers: Kubeadm Rke2 K3s,
-            not: Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+            not: Kubespray Rke1 K0s Canonical Etcdadm OpenShift Kops Talos Operator EtcdOperator StatefulSet;
         /// Whether its systemd unit runs etcd itself.
         runs_etcd_as_unit: Etcdadm Kubespray,
-            not: Kubeadm Rke1 Rke2 K3s K0s Canonical OpenShift Kops Talos Operator StatefulSet;
+            not: Kubeadm Rke1 Rke2 K3s K0s Canonical OpenShift Kops Talos Operator EtcdOperator StatefulSet;
         /// Whether the plugins stop and start a member through its pod's object.
         restarts_pods_in_place: StatefulSet,
-            not: Kubeadm Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Kops Talos Operator;
+            not: Kubeadm Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Kops Talos Operator EtcdOperator;
         /// Whether a kubeconfig leads neither to a pod of etcd nor to its certificates.
         hides_etcd_from_api: K3s Talos,
-            not: Kubeadm Kubespray Rke1 Rke2 K0s Canonical Etcdadm OpenShift Kops Operator StatefulSet;
+            not: Kubeadm Kubespray Rke1 Rke2 K0s Canonical Etcdadm OpenShift Kops Operator EtcdOperator StatefulSet;
         /// Whether its nodes accept ssh logins and helper pods.
-        has_shell: Kubeadm Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Kops Operator StatefulSet,
+        has_shell: Kubeadm Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Kops Operator EtcdOperator StatefulSet,
             not: Talos;
         /// Whether etcd's container has the certificates and all endpoints in its environment.
         presets_etcdctl: OpenShift,
-            not: Kubeadm Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm Kops Talos Operator StatefulSet;
+            not: Kubeadm Kubespray Rke1 Rke2 K3s K0s Canonical Etcdadm Kops Talos Operator EtcdOperator StatefulSet;
         /// Whether an edit of etcd's settings outlasts a restart.
         keeps_edited_settings: Kubeadm Etcdadm Rke1 Kubespray,
-            not: Rke2 K3s K0s Canonical OpenShift Kops Talos Operator StatefulSet;
+            not: Rke2 K3s K0s Canonical OpenShift Kops Talos Operator EtcdOperator StatefulSet;
         /// Whether a service creates a Docker container anew at each start.
         recreates_containers: Kubespray,
-            not: Kubeadm Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Kops Talos Operator StatefulSet;
+            not: Kubeadm Rke1 Rke2 K3s K0s Canonical Etcdadm OpenShift Kops Talos Operator EtcdOperator StatefulSet;
     }
 
     /// Whether two member names can belong to one node. RKE2 and k3s name a member after its node,
@@ -135,6 +138,7 @@ impl Distribution {
             Self::Kops => "kops",
             Self::Talos => "Talos",
             Self::StatefulSet => "a StatefulSet",
+            Self::EtcdOperator => "etcd-operator",
             Self::Operator => "an operator or StatefulSet",
         }
     }

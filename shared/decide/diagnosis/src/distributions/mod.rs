@@ -3,6 +3,7 @@
 //! The procedures that are printed for each distribution. The plugins never run them.
 
 mod canonical;
+mod etcd_operator;
 mod etcdadm;
 mod k0s;
 mod kops;

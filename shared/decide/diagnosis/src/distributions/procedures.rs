@@ -3,7 +3,7 @@
 //! The traits through which each distribution provides its manual procedures.
 
 use base::shell::{join, quote};
-use model::{Distribution, Observation};
+use model::{AlarmKind, Distribution, Observation};
 use planner::script::step;
 use planner::{Need, Remedy};
 
@@ -28,6 +28,11 @@ pub trait Procedures {
 
     fn manages_members(&self) -> bool {
         self.member_procedures().is_some()
+    }
+
+    /// What the distribution does by itself during this alarm. The plugins then leave that to it.
+    fn answer_to(&self, _: AlarmKind) -> Option<&'static str> {
+        None
     }
 
     /// Returns the steps that add a machine in place of a removed one.
@@ -160,6 +165,7 @@ impl HasProcedures for Distribution {
         match self {
             Self::Canonical => &canonical::Canonical,
             Self::Etcdadm => &etcdadm::Etcdadm,
+            Self::EtcdOperator => &super::etcd_operator::EtcdOperator,
             Self::K0s => &k0s::K0s,
             Self::Kops => &kops::Kops,
             Self::Kubeadm => &kubeadm::Kubeadm,

@@ -23,11 +23,22 @@ use crate::view::{ClusterView, Target};
 /// `None` stands for etcd without a known distribution.
 pub fn distributions() -> impl Iterator<Item = Option<Distribution>> {
     use Distribution::{
-        Canonical, Etcdadm, K0s, K3s, Kops, Kubeadm, Kubespray, OpenShift, Operator, Rke1, Rke2,
-        Talos,
+        Canonical, EtcdOperator, Etcdadm, K0s, K3s, Kops, Kubeadm, Kubespray, OpenShift, Operator,
+        Rke1, Rke2, Talos,
     };
     let all = [
-        Canonical, Etcdadm, K0s, K3s, Kops, Kubeadm, Kubespray, OpenShift, Operator, Rke1, Rke2,
+        Canonical,
+        EtcdOperator,
+        Etcdadm,
+        K0s,
+        K3s,
+        Kops,
+        Kubeadm,
+        Kubespray,
+        OpenShift,
+        Operator,
+        Rke1,
+        Rke2,
         Talos,
     ];
     all.into_iter().map(Some).chain([None])

@@ -253,6 +253,10 @@ pub(super) const TABLE: &[(Basis, &[&str])] = &[
             "kubectl get machines.cluster.x-k8s.io",
         ],
     ),
+    (
+        Source("etcd-io/etcd-operator 0.3.0: internal/controller"),
+        &["kubectl annotate etcdcluster", "kubectl delete etcdmember"],
+    ),
     (Source("the help text of `crictl ps`"), &["crictl ps"]),
     (
         Source("etcd-io/etcd: etcdctl/README.md and etcdutl/etcdutl/migrate_command.go"),

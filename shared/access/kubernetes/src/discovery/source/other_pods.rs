@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::Pod;
+use model::Distribution;
 
 use crate::model::objects::is_api_server;
 use crate::model::pod::resolved_pod;
@@ -57,6 +58,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
         return Some(deployment);
     }
     let ((namespace, owner), pods) = groups.into_iter().next()?;
+    let is_official = pods.iter().any(|(pod, _)| official_cluster(pod).is_some());
     let controller = pods.first().and_then(|(pod, _)| controller(pod));
     let what = match controller {
         Some(controller) => {
@@ -65,18 +67,22 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
         None => format!("pods of {owner} in namespace {namespace}"),
     };
     let etcd = pods.into_iter().map(|(_, etcd)| etcd).collect();
-    Some(EtcdDeployment::from_pods(what, Placement::Pods, etcd))
+    Some(EtcdDeployment {
+        distribution: is_official.then_some(Distribution::EtcdOperator),
+        ..EtcdDeployment::from_pods(what, Placement::Pods, etcd)
+    })
+}
+
+/// The official operator gives each pod an owner of its own. The subdomain is the cluster's name.
+fn official_cluster(pod: &Pod) -> Option<&String> {
+    let owner = pod.metadata.owner_references.as_ref()?.first()?;
+    let name = pod.spec.as_ref()?.subdomain.as_ref();
+    name.filter(|_| owner.api_version.starts_with("operator.etcd.io/"))
 }
 
 fn owner(pod: &Pod) -> String {
     match pod.metadata.owner_references.iter().flatten().next() {
-        // The official operator gives each pod an owner of its own. The subdomain is the cluster's name.
-        Some(owner)
-            if owner.api_version.starts_with("operator.etcd.io/")
-                && let Some(cluster) = pod.spec.as_ref().and_then(|it| it.subdomain.as_ref()) =>
-        {
-            format!("EtcdCluster {cluster}")
-        }
+        _ if let Some(cluster) = official_cluster(pod) => format!("EtcdCluster {cluster}"),
         Some(owner) => format!("{} {}", owner.kind, owner.name),
         None => "no controller".to_owned(),
     }
@@ -115,7 +121,9 @@ mod tests {
             pods: vec![pod("kv", 0), pod("kv", 1), pod("kv", 2)],
             ..ApiObjects::default()
         };
-        assert_eq!(find(&objects).unwrap().pods.len(), 3);
+        let found = find(&objects).unwrap();
+        assert_eq!(found.pods.len(), 3);
+        assert_eq!(found.distribution, Some(Distribution::EtcdOperator));
         objects.pods.push(pod("other", 0));
         assert!(find(&objects).unwrap().notes[0].contains("hosts 2 etcd clusters"));
     }

@@ -4,8 +4,9 @@
 //! The number added to a [`rank`] only orders the findings within that class. The higher one comes first.
 
 use model::{Alarm, AlarmKind};
-use planner::Need;
+use planner::{Need, Remedy};
 
+use crate::distributions::HasProcedures as _;
 use crate::report::{Finding, Severity, Subject};
 use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
@@ -96,7 +97,7 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             *known = known.clone().with_evidence("alarm list", evidence);
             continue;
         }
-        let finding = match kind {
+        let mut finding = match kind {
             AlarmKind::Other => {
                 UNKNOWN_TYPE.finding(subject, "this tool does not know the alarm type")
             }
@@ -108,6 +109,9 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             AlarmKind::NoSpace => nospace_finding(view, subject),
             AlarmKind::Corrupt => corrupt_finding(view, subject),
         };
+        if let Some(text) = view.observation.procedures().answer_to(kind) {
+            finding.remedy = Remedy::new(Need::Attention, [], text, []);
+        }
         findings.push(finding.with_evidence("alarm list", evidence));
     }
 }
