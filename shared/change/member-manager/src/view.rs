@@ -84,7 +84,7 @@ pub struct NodeView {
 pub struct NodeWording {
     /// The noun for the process, such as "container" or "static pod".
     pub process: String,
-    /// How to switch to another etcd version.
+    /// A clause that says how to switch to another etcd version.
     pub change_image: String,
 
     /// How to join a member whose definition is lost.

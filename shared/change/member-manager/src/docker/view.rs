@@ -15,7 +15,7 @@ pub fn wording(container: &str) -> NodeWording {
     NodeWording {
         process: "container".to_owned(),
         recreate: None,
-        change_image: format!("docker-inspect-run --recreate {container} --image IMAGE"),
+        change_image: format!("run `docker-inspect-run --recreate {container} --image IMAGE`"),
 
         rejoin_advice: "`rke up` for RKE, the `recover-control-plane.yml` playbook for kubespray"
             .to_owned(),

@@ -235,7 +235,7 @@ impl ServiceManager {
         };
         NodeWording {
             process: "service".to_owned(),
-            change_image: format!("install that version for {unit}"),
+            change_image: format!("install that release for {unit}"),
 
             rejoin_advice: "run the installer for that node again".to_owned(),
             certificates: "Issue a new certificate with the tool that installed etcd.".to_owned(),

@@ -51,7 +51,7 @@ pub(super) fn check_version(state: &TargetState, candidate: &Candidate<'_>) -> O
         RefusalId::ImageTooNew
     };
     let remedy = format!(
-        "Change it to the cluster's version first: `{}`",
+        "It needs etcd {oldest}, so first {}.",
         state.node.wording.change_image
     );
     Some(Refusal::new(id, sentence, remedy))

@@ -81,7 +81,7 @@ fn each_state_of_the_node_is_refused_for_its_own_reason() {
         let mut state = crash_loop_state();
         let wording = &mut state.node.wording;
         wording.process = "container".to_owned();
-        wording.change_image = "docker-inspect-run --recreate etcd --image IMAGE".to_owned();
+        wording.change_image = "run `docker-inspect-run --recreate etcd --image IMAGE`".to_owned();
         wording.rejoin_advice = "`rke up` for RKE".to_owned();
         change(&mut state);
         let mut refusals = check(&state, &options()).into_iter();
