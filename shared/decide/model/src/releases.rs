@@ -26,6 +26,8 @@ const fn v3(minor: u32, patch: u32) -> Version {
     Version::new(3, minor, patch)
 }
 
+/// The plugins may misread the files of these.
+pub const UNKNOWN: Releases = Releases(&[v3(8, 0)..Version::new(u32::MAX, 0, 0)]);
 /// No longer maintained. The last 3.4 release was 3.4.45 in June 2026.
 pub const END_OF_LIFE: Releases = Releases(&[Version::new(0, 0, 0)..v3(5, 0)]);
 /// A member that is killed under load can lose or repeat writes (etcd#13766).

@@ -36,6 +36,8 @@ pub enum Uncertainty {
     NoFsync(Vec<String>),
     /// These members run an etcd release that can lose writes in a crash, or their release is unknown.
     UnsafeRelease(Vec<String>),
+    /// The plugins may misread the files of these members.
+    NewerRelease(Vec<String>),
     Salvaged,
     OtherCluster,
     /// The v2 store has keys, or was not read in full.
@@ -94,6 +96,10 @@ impl fmt::Display for Uncertainty {
             ),
             Self::VotedWithoutData(names) => (
                 "these members voted in an election while they had no data",
+                names,
+            ),
+            Self::NewerRelease(names) => (
+                "these members have a newer etcd than this release of the plugins knows, so their logs are not replayed",
                 names,
             ),
             Self::NoFsync(names) => ("these members run with --unsafe-no-fsync", names),

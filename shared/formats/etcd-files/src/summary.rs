@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use crate::contents::V2Keys;
 use crate::files::inspect_member;
 use crate::{
-    DbError, DbReport, EntryPosition, FileFaultKind, FileSource, FilesReport, Identity,
-    RecentRecords, SegmentReport, Severity, Trailer, Verdict, WalHistory, WalIdentity, WalReplay,
-    WalReport, WalScan, check_wal,
+    DbError, DbReport, FileFaultKind, FileSource, FilesReport, Identity, RecentRecords,
+    SegmentReport, Severity, Trailer, Verdict, WalHistory, WalIdentity, WalReplay, WalReport,
+    WalScan, check_wal,
 };
 
 /// The result of checking a member's database, WAL and raft snapshots.
@@ -50,7 +50,6 @@ pub struct DatabaseSummary {
 pub struct LogSummary {
     pub identity: Option<WalIdentity>,
     pub segments: Vec<SegmentReport>,
-    pub last_snapshot: Option<EntryPosition>,
     pub ending: Ending,
     pub history: WalHistory,
     /// How to replay a copy of the WAL to its last entry. `None` if the WAL is empty or damaged.
@@ -126,7 +125,6 @@ impl LogSummary {
         Ok(Self {
             identity: wal.identity,
             segments: wal.segments.clone(),
-            last_snapshot: wal.last_snapshot,
             ending: Ending::from_faults(wal, files),
             replay: WalReplay::plan(&scan, wal, &files.raft_snapshots),
             history: scan.history,

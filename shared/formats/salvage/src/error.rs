@@ -35,6 +35,8 @@ pub enum SalvageError {
     NewerAuthData { path: PathBuf },
     #[error("the log must be replayed to rebuild this database, and there is no etcd in PATH")]
     NeedsEtcd { version: Option<MinorVersion> },
+    #[error("the files are of etcd {version}, which is newer than the plugins")]
+    UnknownRelease { version: MinorVersion },
     #[error("the files hold too many records for the {} MB of memory that are available", available_bytes / 1_000_000)]
     OutOfMemory { available_bytes: u64 },
     #[error("\"{}\" is a single segment of a log", path.display())]
@@ -78,6 +80,7 @@ impl Explain for SalvageError {
             | Self::AuthUnreadable { .. }
             | Self::NeedsEtcd { .. }
             | Self::NewerAuthData { .. }
+            | Self::UnknownRelease { .. }
             | Self::NoRecords => Kind::Refused,
         }
     }
@@ -96,6 +99,7 @@ impl Explain for SalvageError {
             Self::NewerAuthData { .. } => {
                 "run `kubectl etcd-replace salvage` on that file alone. If it is damaged or from before a restore, leave it out instead"
             }
+            Self::UnknownRelease { .. } => "upgrade the plugins, or restore a backup",
             Self::SingleSegment { .. } => "name the directory that contains it",
             Self::OutOfMemory { .. } => {
                 "raise the memory limit, or run `kubectl etcd-replace salvage` on a copy of the files on a larger machine"

@@ -19,6 +19,7 @@ use crate::version::MinorVersion;
 /// The first release with all of [`REPLAY_FLAGS`](crate::REPLAY_FLAGS). Requests for keys and leases
 /// have had the same fields since then.
 const OLDEST_ETCD: MinorVersion = MinorVersion(3, 4);
+const NEWEST_KNOWN: MinorVersion = MinorVersion(3, 7);
 /// The first release that logs a password as its hash.
 pub const FIRST_VERSION_WITH_PASSWORD_HASHES: MinorVersion = MinorVersion(3, 5);
 const FIRST_VERSION_WITHOUT_V2_API: MinorVersion = MinorVersion(3, 6);
@@ -65,6 +66,9 @@ impl Salvage {
             gains_from_replay: false,
         };
         let planned = salvage.make_plan();
+        if let Some(version) = salvage.cluster_version().filter(|it| *it > NEWEST_KNOWN) {
+            return Err(SalvageError::UnknownRelease { version });
+        }
         if options.replay == Replay::Impossible
             && (planned.is_err() || salvage.summary().loses_v3_data())
         {

@@ -9,6 +9,8 @@ use etcd_api::{Dialer, EtcdClient};
 use etcd_files::contents::{KeyMeasure, Keys, Location};
 use etcd_files::{CheckOptions, HashOptions, HashOutcome};
 use kube_objects::remains::Search;
+use model::Version;
+use model::releases::UNKNOWN;
 use model::{HashKv, Observation};
 use top::{PageLimits, Pager};
 
@@ -57,6 +59,15 @@ impl RunningCluster {
 
     pub async fn api_servers(&self) -> ApiServers {
         ApiServers::read(&self.settings, &self.observation).await
+    }
+
+    pub fn unknown_release(&self) -> Option<Version> {
+        let versions = self
+            .observation
+            .members
+            .iter()
+            .filter_map(|it| it.version());
+        versions.max().filter(|it| UNKNOWN.contains(*it))
     }
 
     pub async fn remains(&self, search: &Search) -> MemberRemains {

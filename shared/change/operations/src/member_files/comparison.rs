@@ -16,6 +16,7 @@ use etcd_files::contents::{Beginning, Condition, Depth, Facts, Location, Outline
 use etcd_files::inventory::Fate;
 use member_manager::MemberManager;
 use member_manager::view::NodeView;
+use model::releases;
 use model::{EMPTY_REVISION, ListedMember};
 use planner::Hazard;
 use recovery::containment::{Circumstances, Containment, Judgement, Sign};
@@ -136,6 +137,19 @@ impl Subject<'_> {
             && self.view.has_writes_of(self.target)
         {
             judgement.containment = Containment::Contained;
+        }
+        // A misread file could hide a write, so only a difference counts.
+        let versions = self.view.members.iter().map(|it| it.observed.version());
+        let newest = versions
+            .chain([self.node_view.etcd_version])
+            .flatten()
+            .max();
+        if let Some(version) = newest.filter(|it| releases::UNKNOWN.contains(*it))
+            && judgement.containment == Containment::Contained
+        {
+            let reason =
+                format!("etcd {version} is newer than the plugins, which may misread its files");
+            judgement.containment = Containment::Unknown { reason, sign: None };
         }
         if judgement.start_hazard.is_none() {
             judgement.start_hazard = discard_hazard(&judgement.discarded_keys);

@@ -52,6 +52,11 @@ impl Query<'_> {
         let Some(cluster) = self.files.cluster().await? else {
             return Ok(None);
         };
+        if let Some(version) = cluster.unknown_release() {
+            let message =
+                format!("etcd {version} is newer than the plugins, which may misread its files");
+            return Err(ShownError::refused(message).with_hint("upgrade the plugins"));
+        }
         let MemberRemains {
             mut searched,
             failures,

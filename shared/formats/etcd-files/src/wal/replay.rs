@@ -3,6 +3,8 @@
 //! Prepares the replay of a whole WAL, including the entries that its member had stored but did not
 //! yet know to be committed.
 
+use std::collections::BTreeMap;
+
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
@@ -38,7 +40,7 @@ pub struct WalReplay {
 pub struct ReplayStart {
     /// The database must contain the entries up to this one.
     pub index: u64,
-    /// The file name of the raft snapshot, unless the index is 0.
+    /// The file name of the raft snapshot. Before 3.7, etcd needs one unless the index is 0.
     pub raft_snapshot: Option<String>,
     /// The position in [`WalReport::segments`] of the first segment that is needed.
     pub first_segment: usize,
@@ -55,14 +57,17 @@ impl WalReplay {
         if end.index == 0 || report.has_damage_in_needed_segments() {
             return None;
         }
-        let recorded_snapshots = raft_snapshots.iter().filter_map(|file| {
-            let (index, term) = (file.index?, file.term?);
-            let is_recorded = report.snapshots.contains(&EntryPosition { index, term });
-            is_recorded.then(|| (index, Some(file.name.clone())))
-        });
+        let mut points = BTreeMap::from([(0, None)]);
+        for recorded in &report.snapshots {
+            let position = (Some(recorded.index), Some(recorded.term));
+            let file = raft_snapshots
+                .iter()
+                .find(|it| (it.index, it.term) == position);
+            points.insert(recorded.index, file.map(|it| it.name.clone()));
+        }
         // A replay can start at index 0, which needs no snapshot, or at any snapshot that the WAL records.
-        let starts: Vec<_> = std::iter::once((0, None))
-            .chain(recorded_snapshots)
+        let starts: Vec<_> = points
+            .into_iter()
             .filter_map(|(index, raft_snapshot)| {
                 let first_segment = report.segments.iter().rposition(|segment| {
                     parse_segment_name(&segment.name).is_some_and(|(_, first)| first <= index)
@@ -98,9 +103,12 @@ impl WalReplay {
         })
     }
 
-    /// Returns the latest start at or before `applied_index`, the database's last applied entry.
-    pub fn start_for(&self, applied_index: u64) -> Option<&ReplayStart> {
-        let mut starts = self.starts.iter();
-        starts.rfind(|start| start.index <= applied_index)
+    /// The starts that an etcd can use, oldest first. From 3.7, it takes the log's last snapshot record.
+    pub fn starts_of(&self, reads_snap_files: bool) -> impl Iterator<Item = &ReplayStart> {
+        let last = self.starts.last().map(|it| it.index);
+        self.starts.iter().filter(move |it| match reads_snap_files {
+            true => it.index == 0 || it.raft_snapshot.is_some(),
+            false => Some(it.index) == last,
+        })
     }
 }

@@ -32,7 +32,11 @@ fn a_summary_has_what_a_replay_needs() {
         (Some(2), Some(2))
     );
     assert_eq!((log.ending, log.history.end().index), (Ending::Clean, 20));
-    assert_eq!(log.replay.unwrap().start_for(18).unwrap().index, 15);
+    let mut replay = log.replay.unwrap();
+    assert_eq!(replay.starts_of(true).last().unwrap().index, 15);
+    replay.starts.last_mut().unwrap().raft_snapshot = None;
+    assert!(replay.starts_of(true).all(|it| it.index != 15));
+    assert_eq!(replay.starts_of(false).next().unwrap().index, 15);
 }
 
 #[test]

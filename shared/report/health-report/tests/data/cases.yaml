@@ -1202,6 +1202,10 @@ version-end-of-life:
   set:
     members/*/status/value/version: "3.4.23"
 
+version-too-new:
+  set:
+    members/*/status/value/version: "3.8.0-alpha.0"
+
 version-removal-panic:
   set:
     members/*/status/value/version: "3.6.3"

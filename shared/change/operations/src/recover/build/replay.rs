@@ -80,7 +80,7 @@ impl Builder<'_> {
         let log = self.members[log_owner].files.log().ok_or_else(gap)?;
         let replay = log.replay.as_ref().ok_or_else(gap)?;
         // Start as late in the WAL as possible without skipping an entry that the base lacks.
-        let start = replay.start_for(base.applied_index).ok_or_else(gap)?;
+        let start = self.members[log_owner].replay_start(base).ok_or_else(gap)?;
         let segments = log.segments.get(start.first_segment..).ok_or_else(gap)?;
         let last_segment = segments.last().ok_or_else(gap)?;
         let workspace = self.recreate_scratch().await?;

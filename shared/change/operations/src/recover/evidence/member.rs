@@ -9,12 +9,15 @@ use base::error::ShownError;
 use cluster::target;
 use diagnosis::view::Target;
 use etcd_api::Endpoint;
+use etcd_files::ReplayStart;
 use etcd_files::inventory::Inventory;
 use machine::Machine;
 use member_manager::view::{NodeView, RuntimeState};
 use member_manager::{DataPaths, MemberManager, NodeRequest, OpenOutcome};
+use model::releases::{IGNORES_SNAPSHOT_FILES, UNKNOWN};
 use model::{ListedMember, MemberId, MemberObservation, Observation, ProcessObservation, Version};
 use planner::{Refusal, RefusalId};
+use recovery::AppliedState;
 
 use crate::member_files::files::MemberFiles;
 use crate::member_files::other_data::take_inventory;
@@ -94,6 +97,33 @@ impl Node {
 }
 
 impl Member {
+    /// Whether a release that the plugins do not know may have written its files.
+    pub fn has_unknown_files(&self) -> bool {
+        let identity = self.files.database().and_then(|it| it.identity.as_ref());
+        let stored = identity.and_then(|it| it.cluster_version.as_ref()?.parse().ok());
+        self.version
+            .max(stored)
+            .is_some_and(|it| UNKNOWN.contains(it))
+    }
+
+    /// The points from which its etcd can replay its log, oldest first.
+    pub fn replay_starts(&self) -> Vec<&ReplayStart> {
+        let ignores_files = self
+            .version
+            .is_some_and(|it| IGNORES_SNAPSHOT_FILES.contains(it));
+        match self.files.log().and_then(|it| it.replay.as_ref()) {
+            // A replay appends a record of our own to the log.
+            Some(replay) if !self.has_unknown_files() => replay.starts_of(!ignores_files).collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// The latest start that skips no entry that `base` lacks.
+    pub fn replay_start(&self, base: AppliedState) -> Option<&ReplayStart> {
+        let mut starts = self.replay_starts().into_iter();
+        starts.rfind(|it| it.index <= base.applied_index)
+    }
+
     /// Connects to the member's node. If that is unreachable, the result has no `node`.
     pub async fn open(recovery: &Recovery, mut record: MemberRecord) -> Result<Self, ShownError> {
         let observation = &recovery.context.observation;

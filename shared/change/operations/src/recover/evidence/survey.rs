@@ -11,8 +11,7 @@ use engine::journal::load_runs;
 use etcd_files::{AlarmKind, Comparison, DatabaseSummary, Ending, Identity, LogSummary};
 use futures_util::future::try_join_all;
 use member_manager::view::RuntimeState;
-use model::releases::IGNORES_SNAPSHOT_FILES;
-use model::{ClusterId, ListSource, ListedMember, MemberId, ProcessState, Version};
+use model::{ClusterId, ListSource, ListedMember, MemberId, ProcessState};
 use recovery::{
     AppliedState, DatabaseFacts, Evidence, LogFacts, MemberFacts, Presence, Survey, Uncertainty,
 };
@@ -178,6 +177,11 @@ impl Recovery {
         let mut evidence = self.survey().evidence();
         evidence.is_from_other_cluster = self.record.choices.from_other_cluster;
         evidence.may_overwrite = self.record.choices.overwrite;
+        let newer = self.members.iter().filter(|it| it.has_unknown_files());
+        let newer = Vec::from_iter(newer.map(|it| it.name().to_owned()));
+        if !newer.is_empty() {
+            evidence.uncertainty = Some(Uncertainty::NewerRelease(newer));
+        }
         evidence.v2_stores = self.members.iter().map(v2_store).collect();
         for (candidate, member) in evidence.candidates.iter_mut().zip(&self.members) {
             candidate.is_being_replaced = member.record.replacement.is_some();
@@ -419,7 +423,7 @@ fn file_problems(files: &MemberFiles) -> Vec<String> {
 fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
     let (files, log) = (&member.files, member.files.log()?);
     let replay = log.replay.as_ref();
-    let replayable_from = earliest_replay_start(log, member.version);
+    let replayable_from = member.replay_starts().first().map(|it| it.index);
     Some(LogFacts {
         owner: files.log_owner()?,
         cluster_id: ClusterId(log.identity?.cluster_id),
@@ -433,17 +437,6 @@ fn log_facts(member: &Member) -> Option<LogFacts<'_>> {
         has_full_history: replay.is_some_and(|replay| replay.has_full_history)
             && replayable_from == Some(0),
     })
-}
-
-/// Returns the lowest index from which etcd `version` can replay `log`. 0 is before the first entry.
-fn earliest_replay_start(log: &LogSummary, version: Option<Version>) -> Option<u64> {
-    let oldest_start = log.replay.as_ref()?.starts.first()?;
-    // Some releases can only replay from the WAL's last snapshot record, even if older snapshots exist.
-    let ignores_older = version.is_some_and(|version| IGNORES_SNAPSHOT_FILES.contains(version));
-    match log.last_snapshot {
-        Some(last) if ignores_older => Some(last.index),
-        _ => Some(oldest_start.index),
-    }
 }
 
 /// Describes a database, even a damaged one. Returns `None` if its identity was not read.

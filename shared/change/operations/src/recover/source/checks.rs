@@ -32,7 +32,7 @@ impl Recovery {
     pub(crate) fn replays_a_learner(&self, source: Source, base: AppliedState) -> bool {
         let adds_learner = |member: usize| {
             let log = self.members[member].files.log()?;
-            let start = log.replay.as_ref()?.start_for(base.applied_index)?;
+            let start = self.members[member].replay_start(base)?;
             let mut changes = log.history.member_changes().iter();
             changes.find(|c| c.kind == ChangeKind::AddLearner && c.position.index > start.index)
         };

@@ -19,6 +19,7 @@ pub(crate) const FAMILY: Family = Family {
         INCONSISTENCY,
         REMOVAL_PANIC,
         END_OF_LIFE,
+        TOO_NEW,
     ],
     check,
 };
@@ -97,6 +98,20 @@ const END_OF_LIFE: Rule = Rule {
     reference: "https://etcd.io/docs/latest/op-guide/versioning/",
 };
 
+const TOO_NEW: Rule = Rule {
+    id: "version-too-new",
+    title: "this etcd version is newer than the plugins",
+    severity: Severity::Info,
+    rank: rank::INDEPENDENT,
+    condition: "a member runs 3.8 or later",
+    authority: "etcd releases",
+    meaning: "Its new messages and defects are not recognized. A replacement relies on the quorum, because the \
+              old data may be misread. A recovery replays no log, and nothing is salvaged or undeleted from its files.",
+    need: Need::Attention,
+    remedy: "Upgrade the plugins.",
+    reference: "https://etcd.io/docs/latest/op-guide/versioning/",
+};
+
 /// Each entry has a rule, the affected releases, a severity and a cause. The worst defect of each rule
 /// comes first, because only the first cause is shown.
 const DEFECTS: &[(&Rule, Releases, Severity, &str)] = &[
@@ -135,6 +150,12 @@ const DEFECTS: &[(&Rule, Releases, Severity, &str)] = &[
         releases::END_OF_LIFE,
         Severity::Info,
         "this minor version gets no more releases",
+    ),
+    (
+        &TOO_NEW,
+        releases::UNKNOWN,
+        Severity::Info,
+        "the plugins know etcd up to 3.7",
     ),
 ];
 
