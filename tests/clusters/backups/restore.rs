@@ -13,6 +13,7 @@ use serde_json::json;
 
 use crate::backups::site::{IMAGE, KEY, KEY_FILE, OTHER_KEY, Site};
 
+const KUBELET_CLIENT: &str = "kube-apiserver-kubelet-client";
 const TAINT: &str = "node-role.kubernetes.io/control-plane:NoSchedule";
 /// kubeadm wrote this before 1.34.
 const CRI_ANNOTATION: &str = "kubeadm.alpha.kubernetes.io/cri-socket=unix:///lab.sock";
@@ -151,6 +152,7 @@ pub fn onto_its_own_cluster(site: &Site) {
     check_description(site, &backup);
     check_preflight(site, &backup);
     site.kubectl("delete secret payment-key -n store");
+    bind_the_kubelet_client(site);
     let restore = "recover --snapshot own.db --overwrite --yes";
     site.write_keys(OTHER_KEY);
     site.user.expect_replace(
@@ -165,7 +167,24 @@ pub fn onto_its_own_cluster(site: &Site) {
         &["cluster CA: matches", "service-account key: matches"],
     );
     assert_lacks(&report, "delete node");
+    let logs = "logs etcd-n1 -n kube-system --tail=1";
+    let question = format!("auth can-i get nodes --subresource=proxy --as={KUBELET_CLIENT}");
+    assert!(!site.lab.kubectl_with(question.split(' ')).try_it());
     finish(site, &report);
+    site.wait_for(logs, |line| !line.is_empty());
+}
+
+/// Does what an upgrade to kubeadm 1.34.8 does, which no package has: the certificate loses its group.
+fn bind_the_kubelet_client(site: &Site) {
+    site.kubectl(&format!(
+        "create clusterrolebinding kubeadm:apiserver-kubelet-client --clusterrole=system:kubelet-api-admin --user={KUBELET_CLIENT}"
+    ));
+    let line = format!(
+        "req -x509 -subj /CN={KUBELET_CLIENT} -addext basicConstraints=CA:FALSE -days 365 -CA ca.crt -CAkey ca.key \
+         -key apiserver-kubelet-client.key -out apiserver-kubelet-client.crt"
+    );
+    let directory = site.lab.node(0).host_path("/etc/kubernetes/pki");
+    Run::new("openssl").dir(directory).call(line.split(' '));
 }
 
 #[test]

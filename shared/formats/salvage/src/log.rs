@@ -148,7 +148,7 @@ impl Log {
             Frame::Record(record, _) => FullEntry::decode(record.data()).ok(),
             _ => None,
         };
-        let loaded = loaded.filter(|loaded| crc32c::crc32c(&loaded.data) == entry.checksum);
+        let loaded = loaded.filter(|loaded| loaded.checksum() == entry.checksum);
         loaded.ok_or_else(|| io::Error::other("the log has changed since it was read"))
     }
 }
@@ -218,7 +218,7 @@ impl Reader<'_> {
     /// Appends an entry, and begins a new part after a gap.
     /// Returns the number of its writes, at least 1, for the caller's memory budget.
     fn add_entry(&mut self, entry: &FullEntry, segment: usize, offset: u64) -> usize {
-        let checksum = crc32c::crc32c(&entry.data);
+        let checksum = entry.checksum();
         self.save_force_removed_requests(entry, checksum);
         // If the term changed across skipped records, those records may have overwritten any uncommitted entry.
         let has_term_changed = self.parts.last().map(Log::last_term) != Some(entry.term);

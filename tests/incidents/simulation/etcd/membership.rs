@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use incidents::script::Release;
 use prost::Message;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -109,11 +110,17 @@ impl Membership {
     }
 
     /// The entries with which the log of a new cluster begins.
-    pub fn bootstrap_entries(&self) -> Vec<Entry> {
-        let members = self.members.values().zip(1..);
-        members
-            .map(|(member, index)| ConfChange::adding(member).entry(1, index))
-            .collect()
+    pub fn bootstrap_entries(&self, release: Release) -> Vec<Entry> {
+        let mut entries = Vec::new();
+        for (member, index) in self.members.values().zip(1..) {
+            let mut entry = ConfChange::adding(member).entry(1, index);
+            // Its protobuf library omits the request id, which is not set.
+            if release == Release::V3_7 {
+                entry.data.drain(..2);
+            }
+            entries.push(entry);
+        }
+        entries
     }
 
     pub fn named(&self, name: &str) -> Option<&Member> {

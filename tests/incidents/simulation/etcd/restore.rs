@@ -53,7 +53,7 @@ pub fn restore_snapshot(snapshot: &Path, settings: &Settings) -> Result<(), Stri
         vote: membership.voters()[0],
         commit: index,
     };
-    wal.save(state, &membership.bootstrap_entries());
+    wal.save(state, &membership.bootstrap_entries(settings.release));
     let snapshot = Snapshot {
         v2_store: membership.to_v2_store(),
         metadata: SnapshotMetadata {

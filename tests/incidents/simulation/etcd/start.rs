@@ -37,7 +37,7 @@ impl Network {
             (identity, first_peers) = self.identify(&settings)?;
             let mut wal = Wal::create(&wal_dir, identity);
             if settings.get("initial-cluster-state") != "existing" {
-                let entries = first_peers.bootstrap_entries();
+                let entries = first_peers.bootstrap_entries(settings.release);
                 wal.save(
                     HardState {
                         term: 1,

@@ -58,6 +58,15 @@ pub struct FullEntry {
 }
 
 impl FullEntry {
+    /// Equal on every member that has the same entry.
+    pub fn checksum(&self) -> u32 {
+        // Each founding member writes the first member changes itself, and etcd 3.7 omits their request id of 0.
+        match self.data.strip_prefix(b"\x08\x00") {
+            Some(rest) if self.kind != ENTRY_NORMAL => crc32c::crc32c(rest),
+            _ => crc32c::crc32c(&self.data),
+        }
+    }
+
     /// `None` for a member change, and for a request of the v2 API, whose field 10 has another type.
     pub fn request(&self) -> Option<RaftRequest> {
         if self.kind != ENTRY_NORMAL {

@@ -107,7 +107,7 @@ impl WalScan {
         } else {
             EntryKind::Write
         };
-        let checksum = crc32c::crc32c(data);
+        let checksum = entry.checksum();
         let entry = LogEntry {
             term,
             checksum,

@@ -195,7 +195,7 @@ impl WalTail {
                 self.entries.push(EntryId {
                     index: entry.index,
                     term: entry.term,
-                    checksum: crc32c::crc32c(&entry.data),
+                    checksum: entry.checksum(),
                 });
                 if entry.kind == ENTRY_CONF_CHANGE
                     && let Ok(change) = ConfChange::decode(entry.data.as_slice())
