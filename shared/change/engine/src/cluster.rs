@@ -339,7 +339,7 @@ impl Cluster {
     }
 
     /// Like [`client`](Self::client), but reuses a connection on which a read has just succeeded.
-    pub(crate) async fn recent_client(&self, endpoint: &str) -> Result<EtcdClient, EtcdError> {
+    pub async fn recent_client(&self, endpoint: &str) -> Result<EtcdClient, EtcdError> {
         let kept = self.readers.borrow().get(endpoint).cloned();
         match kept {
             Some((client, used_at)) if used_at.elapsed() < JUST_USED => Ok(client),

@@ -123,6 +123,7 @@ pub struct Context {
 
     /// If this run is a step of another, the name with which the user resumes that outer run.
     outer_run: Option<String>,
+    observed_at: Option<Instant>,
     run: RefCell<Run>,
     journal: Option<Journal>,
 }
@@ -185,6 +186,7 @@ impl Context {
             may_have_changed: Cell::default(),
             no_quorum_since: Cell::default(),
             outer_run: None,
+            observed_at: None,
             run: RefCell::new(run),
             journal: None,
         }

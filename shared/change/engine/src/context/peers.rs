@@ -5,6 +5,7 @@
 //! The target is the member that the operation changes. A survivor is any other healthy voter.
 
 use std::cell::Cell;
+use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use base::retry::{RETRY_PAUSE, Retry};
@@ -48,6 +49,12 @@ impl Context {
         ClusterView::new(&self.observation)
     }
 
+    /// Whether no more than a few round trips have passed since [`Self::observe`].
+    pub fn has_just_observed(&self) -> bool {
+        self.observed_at
+            .is_some_and(|at| at.elapsed() < Duration::from_secs(2))
+    }
+
     /// Keeps the observation, and selects the members to talk to: the healthy voters other than `target`.
     pub fn adopt(&mut self, observation: Observation, target: &Target) {
         // `Candidate` is a view of the cluster that separates the target from the other members.
@@ -76,6 +83,7 @@ impl Context {
     pub async fn observe(&mut self, with_hashes: bool) -> Result<(), ShownError> {
         let observation = self.observe_after_election(with_hashes).await?;
         self.adopt(observation, &self.peers.target.clone());
+        self.observed_at = Some(Instant::now());
         Ok(())
     }
 

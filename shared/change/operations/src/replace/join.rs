@@ -255,8 +255,11 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
     let mut quorum_wait = Retry::for_seconds(ELECTION_SECONDS);
     let mut unread_wait = None;
     Box::pin(restart_if_stalled(replacement)).await?;
+    let mut with_hashes = false;
     loop {
-        replacement.observe(/* with_hashes */ false).await?;
+        replacement
+            .observe(std::mem::take(&mut with_hashes))
+            .await?;
         if Wait.is_done(replacement) {
             return Ok(());
         }
@@ -277,7 +280,11 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
                     unfit => unfit,
                 };
                 match promoted {
-                    Ok(()) => continue,
+                    Ok(()) => {
+                        // `Verify` uses this observation, unless it has to wait for a server first.
+                        with_hashes = !replacement.state.node.joins_itself;
+                        continue;
+                    }
                     Err(Failure::Failed(error)) => promotion_error = Some(error),
                     Err(other) => return Err(other),
                 }

@@ -299,7 +299,7 @@ pub(crate) async fn request_promotion(
     context.check_before_change().await?;
     let leader = candidate.leader();
     let client = match candidate.survivors().find(|m| Some(m.id()) == leader) {
-        Some(leader) => context.cluster.client(leader.endpoint()).await?,
+        Some(leader) => context.cluster.recent_client(leader.endpoint()).await?,
         None => context.survivor_client().await?,
     };
     Ok(client.member_promote(id).await.map(drop)?)

@@ -91,8 +91,13 @@ impl Step<Replacement> for Verify {
 
 async fn verify(replacement: &mut Replacement) -> Result<(), Failure> {
     let progress = replacement.context.progress("checking the members", None);
+    let context = &replacement.context;
+    let mut is_compared =
+        context.has_just_observed() && context.observation.hash_revision.is_some();
     engine::poll(replacement, VERIFY_TIMEOUT_SECONDS, async |replacement| {
-        replacement.observe(/* with_hashes */ true).await?;
+        if !std::mem::take(&mut is_compared) {
+            replacement.observe(/* with_hashes */ true).await?;
+        }
         if disarm_stale_alarms(replacement).await? {
             // Poll again to confirm that the alarms are gone. The message is shown only after a timeout.
             let message = "the alarms of removed members could not be disarmed";

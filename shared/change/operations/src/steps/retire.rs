@@ -37,6 +37,20 @@ fn stays_down(view: &NodeView) -> bool {
     matches!(view.runtime, RuntimeState::Stopped | RuntimeState::Absent) && !view.restarts_by_itself
 }
 
+/// A change on the node of a member that did not answer leaves a recent observation of the others valid.
+async fn observe_change_of(
+    node: &dyn MemberManager,
+    operation: &mut impl MemberOperation,
+) -> Result<(), Failure> {
+    let (context, state) = operation.state_to_compare();
+    if state.unfinished_run.is_none() || state.target_answers() || !context.has_just_observed() {
+        return operation.observe_uncached(/* with_hashes */ false).await;
+    }
+    node.clear_cache();
+    state.node = node.observe().await?;
+    Ok(())
+}
+
 /// Compares the member's data with the cluster's, and asks the gate.
 async fn check_old_data(operation: &mut impl MemberOperation) -> Result<Clearance, Failure> {
     let (context, state) = operation.state_to_compare();
@@ -83,7 +97,7 @@ impl Stop {
     async fn stop(&self, operation: &mut impl MemberOperation) -> Result<(), Failure> {
         operation.context().check_before_change().await?;
         self.node.stop().await?;
-        operation.observe_uncached(/* with_hashes */ false).await
+        observe_change_of(&*self.node, operation).await
     }
 }
 
@@ -301,7 +315,7 @@ impl<O: MemberOperation> Step<O> for SetAside {
                 self.node.write_record(&record).await?;
             }
         }
-        operation.observe_uncached(/* with_hashes */ false).await
+        observe_change_of(&*self.node, operation).await
     }
 }
 
