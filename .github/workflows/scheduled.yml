@@ -43,11 +43,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        version: [v3.6.14, v3.7.1]
+        # The scripts that mix two releases need the other one.
+        include:
+          - { version: v3.6.18, other: v3.7.5 }
+          - { version: v3.7.5, other: v3.6.18 }
     runs-on: ubuntu-24.04
     timeout-minutes: 300
-    env:
-      RELEASE: etcd-${{ matrix.version }}-linux-amd64
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - name: Download etcd
@@ -55,13 +56,17 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
-          gh release download ${{ matrix.version }} --repo etcd-io/etcd --pattern "$RELEASE.tar.gz" --pattern SHA256SUMS
-          sha256sum --check --ignore-missing SHA256SUMS
-          sudo tar --no-same-owner -xzf "$RELEASE.tar.gz" -C /opt
+          for version in ${{ matrix.version }} ${{ matrix.other }}; do
+            archive="etcd-$version-linux-amd64.tar.gz"
+            gh release download "$version" --repo etcd-io/etcd --pattern "$archive" --pattern SHA256SUMS --clobber
+            sha256sum --check --ignore-missing SHA256SUMS
+            sudo tar --no-same-owner -xzf "$archive" -C /opt
+          done
       - name: Run the incidents
         run: >-
           sudo --preserve-env=HOME,CARGO_HOME,RUSTUP_HOME
-          env "PATH=$PATH" CARGO_INCREMENTAL=0 "LAB_ETCD_DIR=/opt/$RELEASE"
+          env "PATH=$PATH" CARGO_INCREMENTAL=0
+          LAB_ETCD_DIR=/opt/etcd-${{ matrix.version }}-linux-amd64:/opt/etcd-${{ matrix.other }}-linux-amd64
           cargo xtask test --require-lab --all --share all scripts::on_systemd
   rancher:
     # No distribution packages these, so the other jobs use stand-ins.

@@ -52,6 +52,29 @@ fn key_page(bytes: &[u8]) -> usize {
         .unwrap()
 }
 
+/// The hashes are those that each etcd reported. The files lack their unused ends, which the copies get back.
+#[test]
+fn the_data_directories_of_3_6_and_3_7_are_sound() {
+    for (release, hash) in [("3.6.18", 2_676_025_904_u32), ("3.7.5", 3_117_046_439)] {
+        let copy = tempfile::tempdir().unwrap();
+        let member = fixture(&format!("../data-dirs/{release}/member"));
+        lab::Run::new("cp").arg("-r").call([&member, copy.path()]);
+        let segment = format!("member/wal/{0:016}-{0:016}.wal", 0);
+        let segment = fs::File::options()
+            .write(true)
+            .open(copy.path().join(segment));
+        segment.unwrap().set_len(64_000_000).unwrap();
+        let (report, code) = json(copy.path());
+        assert_eq!(code, 0, "{report}");
+        let state = &report["database"]["state"];
+        assert_eq!(state["hash_kv"]["hash"], hash);
+        assert_eq!(
+            state["identity"]["storage_version"],
+            format!("{}.0", &release[..3])
+        );
+    }
+}
+
 #[test]
 fn a_sound_snapshot_is_told_with_its_numbers() {
     let (report, code) = json(&fixture("etcd-3.5.1-snapshot.db"));

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::pause::{Pause, Progress};
 use crate::play::{Fault, Incident, SETTLE_TIME, ensure};
 use crate::screen;
-use crate::script::{Node, Release, Step};
+use crate::script::{Release, Step};
 use crate::site::{Output, Site, runs};
 
 /// `--wait` shortens the time for which a real run waits for a member that cannot start.
@@ -234,10 +234,15 @@ impl<S: Site> Incident<S> {
             if earlier.contains("(another-replace)") {
                 self.site.sleep(LOCK_TIME);
             }
-            let is_too_old = |node: &Node| earlier.contains(&format!("{node} has etcd 3.6"));
-            if let Some(node) = self.cluster.nodes().find(is_too_old) {
-                self.show(&format!("> install etcd 3.7 on {node}\n"));
-                self.site.install(node, Release::V3_7);
+            for node in self.cluster.nodes() {
+                let has_failed = earlier.contains(&format!("{node}: Use the same minor version"));
+                if has_failed || earlier.contains(&format!("{node} has etcd 3.6")) {
+                    self.show(&format!("> install etcd 3.7 on {node}\n"));
+                    self.site.install(node, Release::V3_7);
+                }
+                if has_failed {
+                    self.play(&format!("start {node}"))?;
+                }
             }
             if !choices.is_empty() {
                 self.run_printed(&choices[choice.min(choices.len() - 1)])?;

@@ -258,6 +258,13 @@ mod tests {
     }
 
     #[test]
+    fn the_loss_on_a_newer_release_is_read() {
+        let stored = r#"{"kind": "unknown", "reason": {"newer-release": ["n1"]}}"#;
+        let loss: recovery::Loss = serde_json::from_str(stored).unwrap();
+        assert!(loss.to_string().contains("not replayed: n1"));
+    }
+
+    #[test]
     fn a_record_of_the_first_format_is_read() {
         let record = Record::load(&Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata")).unwrap();
         assert_eq!(record.step, StepId::Unlock);
