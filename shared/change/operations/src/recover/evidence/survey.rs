@@ -8,7 +8,7 @@ use base::error::ShownError;
 use diagnosis::view::{Target, has_quorum};
 use engine::Failure;
 use engine::journal::load_runs;
-use etcd_files::{AlarmKind, Comparison, DatabaseSummary, Ending, Identity, LogSummary};
+use etcd_files::{AlarmKind, Comparison, DatabaseSummary, Ending, Identity};
 use futures_util::future::try_join_all;
 use member_manager::view::RuntimeState;
 use model::{ClusterId, ListSource, ListedMember, MemberId, ProcessState};
