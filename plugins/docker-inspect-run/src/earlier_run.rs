@@ -34,8 +34,15 @@ pub async fn recover_interrupted_run(
         machine_id != container_lock::local_machine_id()
     });
     let (started_at, _) = main_leftover.stamp_and_machine();
-    if is_remote {
-        require_take_over(name, started_at, cli)?;
+    // Only the user knows whether a run on another machine has ended. For a run on this machine, holding the
+    // container's lock proves that it has.
+    if is_remote && cli.act.yes && !cli.act.take_over {
+        return Err(ShownError::refused(format!(
+            "a run for \"{name}\" that began at {started_at} on another machine may still be in progress"
+        ))
+        .with_hint(
+            "if you are sure that it has stopped, add `--take-over`, or omit `--yes` to confirm interactively",
+        ));
     }
     let machine_suffix = if is_remote { " on another machine" } else { "" };
     let run_description = format!(
@@ -71,18 +78,4 @@ pub async fn recover_interrupted_run(
     }
     recover(engine, &leftover_containers).await?;
     Ok(keeps_new_container)
-}
-
-/// Refuses `--yes` without `--take-over`, because only the user knows whether a run on another machine
-/// has ended. For a run on this machine, holding the container's lock proves that it has.
-fn require_take_over(name: &str, started_at: &str, cli: &Cli) -> Result<(), ShownError> {
-    if !cli.act.yes || cli.act.take_over {
-        return Ok(());
-    }
-    Err(ShownError::refused(format!(
-        "a run for \"{name}\" that began at {started_at} on another machine may still be in progress"
-    ))
-    .with_hint(
-        "if you are sure that it has stopped, add `--take-over`, or omit `--yes` to confirm interactively",
-    ))
 }

@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
-use cli::system::{create_private_dir, private_file};
+use cli::system::{create_private_dir, create_private_file};
 
 pub type NameAndImage = (String, String);
 
@@ -42,12 +42,7 @@ impl NameCache {
         if let Some(folder) = self.file.parent() {
             create_private_dir(folder)?;
         }
-        let mut options = private_file();
-        let mut file = options
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .open(&self.file)?;
+        let mut file = create_private_file(&self.file)?;
         file.write_all(serde_json::json!(names).to_string().as_bytes())
     }
 }

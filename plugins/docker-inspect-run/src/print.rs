@@ -65,7 +65,15 @@ pub fn print(cli: &Cli, sources: Vec<InspectSource>, printer: Printer) -> Result
         Format::Argv | Format::Json => texts.concat(),
     };
     let serious_losses = losses.iter().filter(|(_, loss)| !loss.harmless).count();
-    print_losses(&losses, printer);
+    for (name, loss) in &losses {
+        let why = visible(&mask_text(&loss.why));
+        let line = format!("{name}: {}: {why}", loss.field);
+        if loss.harmless {
+            printer.note(&format!("note: {line}"));
+        } else {
+            printer.warning(&line);
+        }
+    }
     if cli.output.strict && serious_losses > 0 {
         return Err(ShownError::failed(format!(
             "the command cannot express {serious_losses} of the container's fields (listed above)"
@@ -145,17 +153,5 @@ pub fn print_changes(changed: &[AppliedChange], printer: Printer) {
             (None, None) => continue,
         };
         printer.note(&format!("changed {line}"));
-    }
-}
-
-fn print_losses(losses: &[(String, Loss)], printer: Printer) {
-    for (name, loss) in losses {
-        let why = visible(&mask_text(&loss.why));
-        let line = format!("{name}: {}: {why}", loss.field);
-        if loss.harmless {
-            printer.note(&format!("note: {line}"));
-        } else {
-            printer.warning(&line);
-        }
     }
 }

@@ -38,7 +38,11 @@ pub fn run(argv: Vec<OsString>) -> ExitCode {
         Err(code) => return ExitCode::from(code),
     };
     let printer = Printer::new(cli.output.quiet, cli.printer.plain);
-    let result = runtime().and_then(|runtime| runtime.block_on(dispatch(&cli, printer)));
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| ShownError::failed("cannot start").caused_by(error));
+    let result = runtime.and_then(|runtime| runtime.block_on(dispatch(&cli, printer)));
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -46,13 +50,6 @@ pub fn run(argv: Vec<OsString>) -> ExitCode {
             exit::code(error.kind())
         }
     }
-}
-
-fn runtime() -> Result<tokio::runtime::Runtime, ShownError> {
-    tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| ShownError::failed("cannot start").caused_by(error))
 }
 
 async fn dispatch(cli: &Cli, printer: Printer) -> Result<(), ShownError> {

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 
 use clap::Command;
 use clap_complete::{ArgValueCandidates, CompletionCandidate};
-use cli::completion::{attach, flag_value};
+use cli::completion::attach;
 use cluster::completion::{access_flags, ids, members};
 use diagnosis::upgrade::UpgradeTarget;
 
@@ -17,15 +17,7 @@ pub fn with_completers(tree: Command, words: &[OsString]) -> Command {
         "upgrade_to" => Some(ArgValueCandidates::new(|| {
             Vec::from(UpgradeTarget::NAMES.map(CompletionCandidate::new))
         })),
-        "node" => {
-            let (kubeconfig, context) = (
-                flag_value(words, "--kubeconfig").map(std::path::PathBuf::from),
-                flag_value(words, "--context"),
-            );
-            Some(ArgValueCandidates::new(move || {
-                members(kubeconfig.clone(), context.clone())
-            }))
-        }
+        "node" => Some(members(words)),
         _ => access_flags(id, words),
     })
 }

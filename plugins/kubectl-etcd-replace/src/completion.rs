@@ -9,22 +9,16 @@ use clap_complete::ArgValueCandidates;
 use clap_complete::CompletionCandidate;
 use cli::completion::run_with_timeout;
 use cli::completion::{attach, flag_value};
-use cluster::completion::{access_flags, members};
+use cluster::completion::{access_flags, members, selection};
 use kubernetes::KubeOptions;
 use operations::undelete::{namespace_candidates, object_candidates};
 
 /// Adds the completion of member names and access flags, given the `words` typed so far.
 pub fn command(tree: Command, words: &[OsString]) -> Command {
-    let kubeconfig = flag_value(words, "--kubeconfig").map(PathBuf::from);
-    let context = flag_value(words, "--context");
     let is_undelete = words.iter().any(|it| it == "undelete");
     attach(tree, &|id| match id {
         "objects" | "namespace" if is_undelete => {
-            let options = KubeOptions {
-                kubeconfig: kubeconfig.clone(),
-                context: context.clone(),
-                ..KubeOptions::default()
-            };
+            let options = selection(words);
             let (words, id) = (words.to_vec(), id.to_owned());
             Some(ArgValueCandidates::new(move || {
                 undelete_candidates(&options, &id, &words)
@@ -34,12 +28,7 @@ pub fn command(tree: Command, words: &[OsString]) -> Command {
                     .collect::<Vec<_>>()
             }))
         }
-        "name" => {
-            let (kubeconfig, context) = (kubeconfig.clone(), context.clone());
-            Some(ArgValueCandidates::new(move || {
-                members(kubeconfig.clone(), context.clone())
-            }))
-        }
+        "name" => Some(members(words)),
         _ => access_flags(id, words),
     })
 }

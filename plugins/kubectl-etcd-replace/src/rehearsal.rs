@@ -55,7 +55,11 @@ pub async fn run_and_clean_up(
     if setup.keep && matches!(ending, Some(Ok(_))) {
         folder.mark_kept()?;
         drop(folder); // This releases the directory's lock.
-        print_kept_note(setup, &id);
+        let host = setup.engine.host();
+        let remove = Plugin::Replace.line(&format!("rehearse --on {host} --remove {id}"));
+        setup.printer.note(&format!(
+            "the cluster is kept: see it with `docker -H {host} ps -a --filter label=io.kubectl-etcd.rehearsal={id}`, remove it with `{remove}`"
+        ));
         if let Err(error) = disable_restarts(&setup.engine, &id).await {
             let text = format!("its members may come back when the engine starts again: {error}");
             printer.warning(&text);
@@ -201,14 +205,6 @@ async fn tear_down(
         setup.printer.note(&format!("removed {removed}"));
     }
     Ok(())
-}
-
-fn print_kept_note(setup: &RehearsalSetup, id: &str) {
-    let host = setup.engine.host();
-    setup.printer.note(&format!(
-        "the cluster is kept: see it with `docker -H {host} ps -a --filter label=io.kubectl-etcd.rehearsal={id}`, remove it with `{}`",
-Plugin::Replace.line(&format!("rehearse --on {host} --remove {id}"))
-    ));
 }
 
 /// Removes a kept rehearsal, for `--remove ID`.

@@ -188,10 +188,8 @@ impl Repair {
             printer.note(&operation.announcement());
         }
         self.session.refusals.clear();
-        let (all_flags, began) = (
-            self.keep_reaching_nodes(&assessment.plan, flags)?,
-            Instant::now(),
-        );
+        let all_flags = self.keep_reaching_nodes(&assessment.plan, flags)?;
+        let began = Instant::now();
         let (outcome, code) = match self.perform(work, &all_flags).await {
             Ok(Performed::Done(report)) => {
                 self.presenter.finished(&report, began.elapsed());
@@ -222,10 +220,8 @@ impl Repair {
         if outcome.suggests_second_failure(work) {
             fresh = cancel_on_interrupt(self.assess()).await.ok();
         }
-        let (keep, fresh_plan) = (
-            self.session.answers.keep.clone(),
-            fresh.as_ref().map(|it| &it.plan),
-        );
+        let keep = self.session.answers.keep.clone();
+        let fresh_plan = fresh.as_ref().map(|it| &it.plan);
         let after = self
             .session
             .record((work, flags), outcome, &mut assessment.plan, fresh_plan);
@@ -251,10 +247,8 @@ impl Repair {
         flags: &[String],
     ) -> Result<Vec<String>, ShownError> {
         let is_ssh = |flag: &String| flag.starts_with("--ssh ");
-        let (mut own, mut flags) = (
-            self.environment.options.access_flags.clone(),
-            flags.to_vec(),
-        );
+        let mut own = self.environment.options.access_flags.clone();
+        let mut flags = flags.to_vec();
         // The first `--ssh` would override the destinations that are saved for the context.
         if !own.iter().any(is_ssh) {
             return Ok(flags);

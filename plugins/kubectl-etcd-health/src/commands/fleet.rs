@@ -99,10 +99,8 @@ pub fn run(args: &CheckArgs, printer: Printer) -> Result<u8, ShownError> {
 
 /// Returns the name and the flags of the control plane's etcd, and of each one in a namespace.
 async fn select_namespaces(args: &CheckArgs) -> Result<Vec<(String, KubeArgs)>, ShownError> {
-    let (kube, options) = (
-        &args.access.kube,
-        cluster::access::kube_options(&settings(&args.access)?),
-    );
+    let kube = &args.access.kube;
+    let options = cluster::access::kube_options(&settings(&args.access)?);
     let hosted =
         kubernetes::hosted_clusters(&kubernetes::KubeTarget::load(&options).await?).await?;
     let hosted = hosted.into_iter().map(|it| {

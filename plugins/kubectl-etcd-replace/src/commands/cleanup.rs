@@ -51,10 +51,8 @@ pub async fn run(args: &CleanupArgs, printer: Printer) -> Result<u8, ShownError>
     let mut environment = flags.environment(printer)?;
     environment.options.aside_dir.clone_from(&args.aside_dir);
     // The replacement is never run. Opening it finds the member and its node.
-    let replacement = open_with_spinner(environment, async |env| {
-        Replacement::open(env, &args.name).await
-    })
-    .await?;
+    let replacement =
+        open_with_spinner(environment, |env| Replacement::open(env, &args.name)).await?;
     if let Some(refusal) =
         unfinished_run_refusal(&replacement)?.or_else(|| unhealthy_refusal(&replacement))
     {

@@ -48,9 +48,7 @@ fn parse_quota(text: &str) -> Result<u64, &'static str> {
 
 pub async fn run(args: &DefragArgs, printer: Printer) -> Result<u8, ShownError> {
     let (environment, name) = (args.run.environment(printer)?, args.name.as_deref());
-    let mut defrag = open_with_spinner(environment, async |env| {
-        Defrag::open(env, name, args.quota).await
-    })
-    .await?;
+    let mut defrag =
+        open_with_spinner(environment, |env| Defrag::open(env, name, args.quota)).await?;
     command::start(&mut defrag, args.mode.mode()).await
 }

@@ -33,9 +33,7 @@ pub struct MoveLeaderArgs {
 
 pub async fn run(args: &MoveLeaderArgs, printer: Printer) -> Result<u8, ShownError> {
     let (environment, name) = (args.run.environment(printer)?, args.name.as_deref());
-    let mut transfer = open_with_spinner(environment, async |env| {
-        LeadershipTransfer::open(env, name).await
-    })
-    .await?;
+    let mut transfer =
+        open_with_spinner(environment, |env| LeadershipTransfer::open(env, name)).await?;
     command::start(&mut transfer, args.mode.mode()).await
 }

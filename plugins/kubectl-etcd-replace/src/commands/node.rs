@@ -47,13 +47,19 @@ pub struct NodeArgs {
 pub async fn run(args: &NodeArgs, printer: Printer) -> Result<u8, ShownError> {
     let access = args.replace.run.access.clone();
     let environment = environment(args.replace.options()?, access, printer)?;
-    let repair =
-        open_with_spinner(environment, async |env| Repair::open(env, &args.name).await).await;
+    let repair = open_with_spinner(environment, |env| Repair::open(env, &args.name)).await;
     if let Err(error) = &repair
         && error.kind() == base::error::Kind::Refused
         && args.output != Format::Text
     {
-        crate::show::print_data(printer, args.output, &refused_plan(error))?;
+        // The refusal came before the node was read, so the plan has nothing else.
+        let id = error.id().unwrap_or(planner::RefusalId::NoAccess.as_str());
+        let sentence = error.message().trim_end_matches(&format!(" ({id})"));
+        let plan = serde_json::json!({
+            "schema": "kubectl-etcd/replace-plan/v1", "operation": engine::Kind::Replace, "cluster_id": null, "steps": [],
+            "refusals": [{ "id": id, "sentence": sentence, "remedy": error.hints().join("\n"), "override_flag": null, "overridden": false }],
+        });
+        crate::show::print_data(printer, args.output, &plan)?;
     }
     let mode = Mode {
         dry_run: args.dry_run,
@@ -64,14 +70,4 @@ pub async fn run(args: &NodeArgs, printer: Printer) -> Result<u8, ShownError> {
         Repair::Replace(mut replacement) => command::start(&mut *replacement, mode).await,
         Repair::Promote(mut promotion) => command::start(&mut *promotion, mode).await,
     }
-}
-
-/// The plan for a refusal that came before the node was read.
-fn refused_plan(error: &ShownError) -> serde_json::Value {
-    let id = error.id().unwrap_or(planner::RefusalId::NoAccess.as_str());
-    let sentence = error.message().trim_end_matches(&format!(" ({id})"));
-    serde_json::json!({
-        "schema": "kubectl-etcd/replace-plan/v1", "operation": engine::Kind::Replace, "cluster_id": null, "steps": [],
-        "refusals": [{ "id": id, "sentence": sentence, "remedy": error.hints().join("\n"), "override_flag": null, "overridden": false }],
-    })
 }

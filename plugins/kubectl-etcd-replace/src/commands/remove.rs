@@ -55,7 +55,6 @@ pub async fn run(args: &RemoveArgs, printer: Printer) -> Result<u8, ShownError> 
     };
     let mut environment = args.run.environment(printer)?;
     environment.options.aside_dir.clone_from(&args.aside_dir);
-    let mut removal =
-        open_with_spinner(environment, async |env| Removal::open(env, request).await).await?;
+    let mut removal = open_with_spinner(environment, |env| Removal::open(env, request)).await?;
     command::start(&mut removal, args.mode.mode()).await
 }

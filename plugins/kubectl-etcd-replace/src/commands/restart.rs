@@ -33,9 +33,6 @@ pub struct RestartArgs {
 
 pub async fn run(args: &RestartArgs, printer: Printer) -> Result<u8, ShownError> {
     let environment = args.run.environment(printer)?;
-    let mut restart = open_with_spinner(environment, async |env| {
-        Restart::open(env, &args.name).await
-    })
-    .await?;
+    let mut restart = open_with_spinner(environment, |env| Restart::open(env, &args.name)).await?;
     command::start(&mut restart, args.mode.mode()).await
 }

@@ -33,7 +33,6 @@ pub struct StopArgs {
 
 pub async fn run(args: &StopArgs, printer: Printer) -> Result<u8, ShownError> {
     let environment = args.run.environment(printer)?;
-    let mut stop =
-        open_with_spinner(environment, async |env| Stop::open(env, &args.name).await).await?;
+    let mut stop = open_with_spinner(environment, |env| Stop::open(env, &args.name)).await?;
     command::start(&mut stop, args.mode.mode()).await
 }

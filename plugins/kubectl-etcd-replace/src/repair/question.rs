@@ -74,7 +74,16 @@ impl Repair {
         // The further members can change which choice loses least.
         let mut remedy = step.remedy.clone().with_choices(choices);
 
-        let waiting = self.waiting_for_recovery(assessment);
+        // These nodes cannot join before a recovery. It joins only those that the members' files still list.
+        let mut waiting = Vec::new();
+        if open(&self.session.refusals).any(|it| it.id == RefusalId::LogDiffers) {
+            for step in self.session.all_steps(&assessment.plan) {
+                if let Some((Task::Replace { member, .. }, _)) = step.operation() {
+                    add_new(&mut waiting, step.members.iter().chain([member]).cloned());
+                }
+            }
+        }
+        waiting.sort();
         let overrides = open(&self.session.refusals)
             .map(|it| it.id)
             .filter(|id| OVERRIDES.contains(id));
@@ -117,7 +126,13 @@ impl Repair {
                 if keeps_cluster {
                     answers.add(&outlook.answers);
                     add_new(&mut access_flags, outlook.access_flags.iter().cloned());
-                    choice.details.extend(outlook.details());
+                    for sentence in &outlook.accepted {
+                        choice.details.push(format!("Accepts that {sentence}."));
+                    }
+                    if !outlook.answers.rejoin.is_empty() {
+                        let names = outlook.answers.rejoin.join(", ");
+                        choice.details.push(format!("Also adds {names} again."));
+                    }
                 } else if !waiting.is_empty() {
                     add_new(&mut answers.rejoin, waiting.iter().cloned());
                     add_new(&mut access_flags, outlook.access_flags.iter().cloned());
@@ -188,20 +203,6 @@ impl Repair {
             }
         }
         Ok(())
-    }
-
-    /// The nodes that cannot join before a recovery. It joins only those that the members' files still list.
-    fn waiting_for_recovery(&self, assessment: &Assessment) -> Vec<String> {
-        let mut names = Vec::new();
-        if open(&self.session.refusals).any(|it| it.id == RefusalId::LogDiffers) {
-            for step in self.session.all_steps(&assessment.plan) {
-                if let Some((Task::Replace { member, .. }, _)) = step.operation() {
-                    add_new(&mut names, step.members.iter().chain([member]).cloned());
-                }
-            }
-        }
-        names.sort();
-        names
     }
 
     /// Compares the data of the decisions with which the plan begins. The first that turns out to be a choice of data
@@ -396,20 +397,6 @@ impl Repair {
             !it.overridden && (is_about_data || !it.choices.iter().any(loses_nothing))
         });
         Ok(refusals)
-    }
-}
-
-impl Outlook {
-    fn details(&self) -> Vec<String> {
-        let mut lines =
-            Vec::from_iter(self.accepted.iter().map(|it| format!("Accepts that {it}.")));
-        if !self.answers.rejoin.is_empty() {
-            lines.push(format!(
-                "Also adds {} again.",
-                self.answers.rejoin.join(", ")
-            ));
-        }
-        lines
     }
 }
 

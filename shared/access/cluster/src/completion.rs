@@ -11,23 +11,30 @@ use kubernetes::{KubeOptions, context_names};
 
 use crate::access::{Topology, TopologyCache};
 
-/// Returns the completion candidates of the access flag `id`. `words` is the command line so far.
-pub fn access_flags(id: &str, words: &[OsString]) -> Option<ArgValueCandidates> {
-    let kubeconfig = cli::completion::flag_value(words, "--kubeconfig").map(PathBuf::from);
-    let selection = KubeOptions {
-        kubeconfig: kubeconfig.clone(),
+/// The kubeconfig and the context that the command line so far names.
+pub fn selection(words: &[OsString]) -> KubeOptions {
+    KubeOptions {
+        kubeconfig: cli::completion::flag_value(words, "--kubeconfig").map(PathBuf::from),
         context: cli::completion::flag_value(words, "--context"),
         ..KubeOptions::default()
-    };
+    }
+}
+
+/// Returns the completion candidates of the access flag `id`. `words` is the command line so far.
+pub fn access_flags(id: &str, words: &[OsString]) -> Option<ArgValueCandidates> {
+    let selection = selection(words);
     Some(match id {
-        "context" => ArgValueCandidates::new(move || contexts(kubeconfig.clone())),
+        "context" => ArgValueCandidates::new(move || contexts(selection.kubeconfig.clone())),
         "namespace" | "statefulset" => {
             let (words, id) = (words.to_vec(), id.to_owned());
             ArgValueCandidates::new(move || hosted_clusters(&words, &id))
         }
         "endpoints" => ArgValueCandidates::new(move || endpoints(&selection)),
         "docker_host" => ArgValueCandidates::new(move || docker_hosts(&selection)),
-        "docker_context" => ArgValueCandidates::new(docker_contexts),
+        "docker_context" => ArgValueCandidates::new(|| {
+            let names = docker_client::context_names(&docker_client::Environment::from_process());
+            names.into_iter().map(CompletionCandidate::new).collect()
+        }),
         _ => return None,
     })
 }
@@ -93,20 +100,15 @@ fn docker_hosts(selection: &KubeOptions) -> Vec<CompletionCandidate> {
     with_descriptions(prefixes.collect())
 }
 
-pub(crate) fn docker_contexts() -> Vec<CompletionCandidate> {
-    let names = docker_client::context_names(&docker_client::Environment::from_process());
-    names.into_iter().map(CompletionCandidate::new).collect()
-}
-
 /// Lists the cached member and node names. It adds the context's current nodes if the API server
 /// responds quickly and needs no interactive login.
-pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<CompletionCandidate> {
-    let selection = KubeOptions {
-        kubeconfig,
-        context,
-        ..KubeOptions::default()
-    };
-    let topologies = cached_topologies(&selection);
+pub fn members(words: &[OsString]) -> ArgValueCandidates {
+    let selection = selection(words);
+    ArgValueCandidates::new(move || member_names(&selection))
+}
+
+fn member_names(selection: &KubeOptions) -> Vec<CompletionCandidate> {
+    let topologies = cached_topologies(selection);
     let mut names = BTreeMap::new();
     for topology in &topologies {
         for member in &topology.members {
@@ -121,7 +123,7 @@ pub fn members(kubeconfig: Option<PathBuf>, context: Option<String>) -> Vec<Comp
     }
     // A member that has never started has an empty name.
     names.remove("");
-    let live_nodes = cli::completion::run_with_timeout(kubernetes::etcd_node_names(&selection));
+    let live_nodes = cli::completion::run_with_timeout(kubernetes::etcd_node_names(selection));
     for (node, address) in live_nodes.unwrap_or_default() {
         names
             .entry(node)

@@ -41,7 +41,10 @@ pub fn find(
     }
     // Ignore unlisted processes without a member's settings, such as a backup job on the node.
     if matching.len() > 1 {
-        matching.retain(|member| member.listed.is_some() || has_member_settings(member));
+        let settings = ["name", "initial-advertise-peer-urls", "data-dir"];
+        let has_settings =
+            |it: &ProcessObservation| settings.iter().any(|flag| it.config.get(flag).is_some());
+        matching.retain(|it| it.listed.is_some() || it.process.as_ref().is_some_and(has_settings));
     }
     // An entry and an unlisted process are the same member if they share a peer URL.
     matching.dedup_by(|a, b| same_member(a, b));
@@ -58,7 +61,12 @@ pub fn find(
     // All matches are now the same member. Prefer the one with an entry, which has the id.
     let listed = matching.iter().find(|m| m.listed.is_some());
     let Some(member) = listed.or(matching.first()) else {
-        if is_node || is_kubernetes_node(observation, name) {
+        // A Kubernetes node is a valid target even without an entry or a process, because the member can be
+        // identified from the node's files.
+        let mut nodes = observation.kubernetes.iter().flat_map(|k| &k.nodes);
+        let is_kubernetes_node = nodes
+            .any(|node| node.name == name || node.addresses.iter().any(|address| address == name));
+        if is_node || is_kubernetes_node {
             return Ok(ResolvedTarget::default());
         }
         return Err(unknown_name_error(observation, name));
@@ -92,15 +100,6 @@ fn process_of<'a>(
         .or_else(|| observed_process.filter(|process| !belongs_to_other_member(process)))
 }
 
-fn has_member_settings(member: &MemberObservation) -> bool {
-    member.process.as_ref().is_some_and(|process| {
-        let settings = ["name", "initial-advertise-peer-urls", "data-dir"];
-        settings
-            .iter()
-            .any(|flag| process.config.get(flag).is_some())
-    })
-}
-
 /// Labels a member with its id and peer URLs, because two members can have the same name.
 fn unique_label(member: &MemberObservation) -> String {
     let identity = match (&member.listed, &member.process) {
@@ -110,13 +109,6 @@ fn unique_label(member: &MemberObservation) -> String {
     };
     let urls_text = peer_urls(member).join(",");
     format!("\"{}\" ({identity} at {urls_text})", member.label)
-}
-
-/// Whether `name` is a Kubernetes node. Such a node is a valid target even without an entry or a process,
-/// because the member can be identified from the node's files.
-fn is_kubernetes_node(observation: &Observation, name: &str) -> bool {
-    let mut nodes = observation.kubernetes.iter().flat_map(|k| &k.nodes);
-    nodes.any(|node| node.name == name || node.addresses.iter().any(|address| address == name))
 }
 
 /// Fills the target's missing name and URLs from its settings on the node.

@@ -33,7 +33,19 @@ pub fn load_context(config_dir: &Path, name: &str) -> Result<Endpoint, EngineErr
     };
     let (host, skip_verify) = parse_meta(&text).map_err(|why| config_error(&meta, &why))?;
     let tls_dir = config_dir.join("contexts/tls").join(&id).join("docker");
-    let tls = load_tls(&tls_dir, skip_verify)?;
+    // Docker uses TLS only if one of the files exists or verification is skipped.
+    let load = |role: &'static str, name: &str| {
+        let path = tls_dir.join(name);
+        path.exists().then(|| Pem::load(role, &path)).transpose()
+    };
+    let material = TlsMaterial {
+        ca: load("CA", "ca.pem")?,
+        cert: load("certificate", "cert.pem")?,
+        key: load("key", "key.pem")?,
+        insecure: skip_verify,
+    };
+    let has_files = material.ca.is_some() || material.cert.is_some() || material.key.is_some();
+    let tls = (has_files || skip_verify).then_some(material);
     Ok(Endpoint { host, tls })
 }
 
@@ -58,22 +70,6 @@ fn parse_meta(text: &str) -> Result<(DockerHost, bool), String> {
         DockerHost::parse(host).map_err(|error| error.to_string())?
     };
     Ok((host, skip))
-}
-
-/// Loads a context's TLS files. Docker uses TLS only if one exists or verification is skipped.
-fn load_tls(directory: &Path, skip_verify: bool) -> Result<Option<TlsMaterial>, EngineError> {
-    let load = |role: &'static str, name: &str| {
-        let path = directory.join(name);
-        path.exists().then(|| Pem::load(role, &path)).transpose()
-    };
-    let material = TlsMaterial {
-        ca: load("CA", "ca.pem")?,
-        cert: load("certificate", "cert.pem")?,
-        key: load("key", "key.pem")?,
-        insecure: skip_verify,
-    };
-    let has_files = material.ca.is_some() || material.cert.is_some() || material.key.is_some();
-    Ok((has_files || skip_verify).then_some(material))
 }
 
 #[cfg(test)]

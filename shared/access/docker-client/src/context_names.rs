@@ -17,14 +17,11 @@ pub fn context_names(environment: &Environment) -> Vec<String> {
         directory.and_then(|directory| fs::read_dir(directory.join("contexts/meta")).ok());
     for entry in entries.into_iter().flatten().flatten() {
         let text = fs::read_to_string(entry.path().join("meta.json"));
-        names.extend(text.ok().and_then(|text| parse_context_name(&text)));
+        let meta: serde_json::Value =
+            serde_json::from_str(&text.unwrap_or_default()).unwrap_or_default();
+        names.extend(meta["Name"].as_str().map(str::to_owned));
     }
     names.into_iter().collect()
-}
-
-fn parse_context_name(meta: &str) -> Option<String> {
-    let value: serde_json::Value = serde_json::from_str(meta).ok()?;
-    value.get("Name")?.as_str().map(str::to_owned)
 }
 
 #[cfg(test)]

@@ -87,6 +87,15 @@ impl EngineError {
     }
 }
 
+/// Converts a "not found" error to `None`.
+pub fn if_exists<T>(result: Result<T, EngineError>) -> Result<Option<T>, EngineError> {
+    match result {
+        Ok(found) => Ok(Some(found)),
+        Err(EngineError::NotFound { .. }) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
 impl Explain for EngineError {
     fn kind(&self) -> Kind {
         match self {

@@ -31,7 +31,7 @@ pub use connect::TunnelStream;
 pub use containers::ListFilter;
 pub use context_names::context_names;
 pub use engine::{Engine, Reply, escape_segment};
-pub use error::EngineError;
+pub use error::{EngineError, if_exists};
 pub use host::DockerHost;
 pub use lifecycle::CreatedContainer;
 pub use log_lines::{LogLine, LogStream};

@@ -71,42 +71,33 @@ impl LineAssembler {
     fn add(&mut self, stream: LogStream, part: &[u8]) {
         let text = String::from_utf8_lossy(part);
         for piece in text.split_inclusive('\n') {
-            self.add_fragment(stream, piece);
-        }
-    }
-
-    /// Appends `piece` to the stream's unfinished line, or else starts a new line with it.
-    fn add_fragment(&mut self, stream: LogStream, piece: &str) {
-        let ends_line = piece.ends_with('\n');
-        let piece = piece.trim_suffix('\n');
-        let piece = piece.trim_suffix('\r');
-        let (time, text) = split_time(piece);
-        let unfinished = match stream {
-            LogStream::Stdout => &mut self.unfinished_stdout,
-            LogStream::Stderr => &mut self.unfinished_stderr,
-        };
-        match unfinished.and_then(|index| self.lines.get_mut(index)) {
-            Some(line) => line.text.push_str(text),
-            None => {
-                *unfinished = Some(self.lines.len());
-                self.lines.push(LogLine {
-                    time,
-                    stream,
-                    text: text.to_owned(),
-                });
+            let ends_line = piece.ends_with('\n');
+            let piece = piece.trim_suffix('\n');
+            let piece = piece.trim_suffix('\r');
+            let (first_word, rest) = piece.split_once(' ').unwrap_or((piece, ""));
+            let (time, text) = match first_word.parse::<Timestamp>() {
+                Ok(time) => (Some(time), rest),
+                Err(_) => (None, piece),
+            };
+            let unfinished = match stream {
+                LogStream::Stdout => &mut self.unfinished_stdout,
+                LogStream::Stderr => &mut self.unfinished_stderr,
+            };
+            match unfinished.and_then(|index| self.lines.get_mut(index)) {
+                Some(line) => line.text.push_str(text),
+                None => {
+                    *unfinished = Some(self.lines.len());
+                    self.lines.push(LogLine {
+                        time,
+                        stream,
+                        text: text.to_owned(),
+                    });
+                }
+            }
+            if ends_line {
+                *unfinished = None;
             }
         }
-        if ends_line {
-            *unfinished = None;
-        }
-    }
-}
-
-fn split_time(text: &str) -> (Option<Timestamp>, &str) {
-    let (first_word, rest) = text.split_once(' ').unwrap_or((text, ""));
-    match first_word.parse::<Timestamp>() {
-        Ok(time) => (Some(time), rest),
-        Err(_) => (None, text),
     }
 }
 

@@ -53,6 +53,15 @@ impl Environment {
             home: etcetera::home_dir().ok(),
         }
     }
+
+    /// For an engine that was chosen explicitly, which DOCKER_HOST and DOCKER_CONTEXT must not override.
+    pub fn without_engine_choice() -> Self {
+        Self {
+            docker_host: None,
+            docker_context: None,
+            ..Self::from_process()
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -38,8 +38,7 @@ pub(super) fn read(tar: &[u8]) -> io::Result<Vec<ArchiveEntry>> {
             tar::EntryType::Symlink => EntryKind::Symlink {
                 target: entry
                     .link_name_bytes()
-                    .map(|name| String::from_utf8_lossy(&name).into_owned())
-                    .unwrap_or_default(),
+                    .map_or_default(|name| String::from_utf8_lossy(&name).into_owned()),
             },
             _ => EntryKind::Other,
         };

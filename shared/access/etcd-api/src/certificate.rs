@@ -2,7 +2,7 @@
 
 //! Extracts the names, validity period and key usage of an X.509 certificate.
 
-use std::net::{Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 
 use jiff::Timestamp;
 use model::CertificateFacts;
@@ -22,7 +22,11 @@ pub fn certificate_facts(der: &[u8]) -> Result<CertificateFacts, String> {
         for name in &names.value.general_names {
             match name {
                 GeneralName::DNSName(dns) => dns_names.push((*dns).to_owned()),
-                GeneralName::IPAddress(bytes) => ip_addresses.extend(ip_text(bytes)),
+                GeneralName::IPAddress(bytes) => {
+                    let ipv4 = <[u8; 4]>::try_from(*bytes).map(IpAddr::from);
+                    let address = ipv4.or_else(|_| <[u8; 16]>::try_from(*bytes).map(IpAddr::from));
+                    ip_addresses.extend(address.ok().map(|it| it.to_string()));
+                }
                 _ => {}
             }
         }
@@ -53,13 +57,4 @@ pub fn common_name(der: &[u8]) -> Option<String> {
 fn sha256(bytes: &[u8]) -> String {
     let digest = Sha256::digest(bytes);
     digest.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn ip_text(bytes: &[u8]) -> Option<String> {
-    if let Ok(ipv4) = <[u8; 4]>::try_from(bytes) {
-        return Some(Ipv4Addr::from(ipv4).to_string());
-    }
-    <[u8; 16]>::try_from(bytes)
-        .ok()
-        .map(|ipv6| Ipv6Addr::from(ipv6).to_string())
 }

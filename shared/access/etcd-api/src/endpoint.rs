@@ -56,7 +56,11 @@ impl Endpoint {
         // `url` drops the scheme's default port (443 or 80), so check the text too.
         let port = url
             .port()
-            .or_else(|| explicit_default_port(&with_scheme))
+            .or_else(|| {
+                let rest = with_scheme.split_once("://")?.1;
+                let authority = rest.split(['/', '?', '#']).next()?;
+                authority.rsplit_once(':')?.1.parse().ok()
+            })
             .unwrap_or(2379);
         Ok(Self { tls, host, port })
     }
@@ -69,12 +73,6 @@ impl Endpoint {
             format!("{}:{}", self.host, self.port)
         }
     }
-}
-
-fn explicit_default_port(with_scheme: &str) -> Option<u16> {
-    let rest = with_scheme.split_once("://")?.1;
-    let authority = rest.split(['/', '?', '#']).next()?;
-    authority.rsplit_once(':')?.1.parse().ok()
 }
 
 impl fmt::Display for Endpoint {

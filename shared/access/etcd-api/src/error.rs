@@ -199,7 +199,13 @@ impl EtcdError {
         let is_from_server = status.code() == Code::Unknown
             && status.source().is_none()
             && !message.contains("grpc-status");
-        if is_etcd_message(message) || is_from_server {
+        // etcd's error messages start with a package name (api/v3rpc/rpctypes/error.go, auth/store.go). The
+        // exception is Go's own timeout error.
+        let is_etcd_message = ["etcdserver: ", "auth: ", "raft: ", "rafthttp: ", "mvcc: "]
+            .iter()
+            .any(|p| message.starts_with(p))
+            || message.contains("context deadline exceeded");
+        if is_etcd_message || is_from_server {
             return server_error(classify_server_error(message, status.code()));
         }
         // tonic reports these messages if a plain HTTP server responds. The last one arises because
@@ -233,15 +239,6 @@ pub(crate) fn io_cause(error: &dyn Error) -> Option<&std::io::Error> {
     source
         .downcast_ref::<std::io::Error>()
         .or_else(|| io_cause(source))
-}
-
-/// etcd's error messages start with a package name (api/v3rpc/rpctypes/error.go, auth/store.go).
-/// The exception is Go's own timeout error.
-fn is_etcd_message(message: &str) -> bool {
-    ["etcdserver: ", "auth: ", "raft: ", "rafthttp: ", "mvcc: "]
-        .iter()
-        .any(|p| message.starts_with(p))
-        || message.contains("context deadline exceeded")
 }
 
 /// Classifies an error that etcd itself sent, mainly by its text.

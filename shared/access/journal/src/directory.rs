@@ -110,7 +110,13 @@ impl Journal {
             file,
             _lock: lock,
         };
-        journal.end_incomplete_line()?;
+        // End a line that a killed process left incomplete, so that the next line can be parsed.
+        let path = journal.directory.join(JOURNAL_FILE);
+        let text = fs::read(&path).map_err(io_error(&path, "read"))?;
+        if text.last().is_some_and(|byte| *byte != b'\n') {
+            let mut file = &journal.file;
+            file.write_all(b"\n").map_err(io_error(&path, "written"))?;
+        }
         sync(&journal.directory)?;
         sync(runs_dir)?;
         Ok(journal)
@@ -179,17 +185,6 @@ impl Journal {
             })
             .and_then(|()| fs::rename(&temporary, &path));
         written.map_err(io_error(&path, "written"))
-    }
-
-    /// Ends a line that a killed process left incomplete, so that the next line can be parsed.
-    fn end_incomplete_line(&self) -> Result<(), JournalError> {
-        let path = self.directory.join(JOURNAL_FILE);
-        let text = fs::read(&path).map_err(io_error(&path, "read"))?;
-        if text.last().is_some_and(|byte| *byte != b'\n') {
-            let mut file = &self.file;
-            file.write_all(b"\n").map_err(io_error(&path, "written"))?;
-        }
-        Ok(())
     }
 }
 

@@ -143,10 +143,8 @@ impl NodeFiles for RemoteMachine {
     }
 
     fn check_connection(&self) -> io::Result<()> {
-        match self.agent.is_connected() {
-            true => Ok(()),
-            false => Err(self.connection_lost_error()),
-        }
+        let is_connected = self.agent.is_connected();
+        is_connected.ok_or_else(|| self.connection_lost_error())
     }
 
     async fn read_range(&self, path: &str, offset: u64, limit: u64) -> io::Result<Vec<u8>> {

@@ -4,13 +4,12 @@
 
 use std::collections::BTreeMap;
 
-use docker_client::{Engine, EngineError, Reply, escape_segment};
+use docker_client::{Engine, EngineError, Reply, escape_segment, if_exists};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Map, Value};
 
 use crate::inspect::json::text;
 use crate::inspect::{EngineFacts, InspectSource, referred_ids, refers_to_image};
-use crate::recreate::if_exists;
 
 /// Over ssh, each call needs its own channel.
 const MAX_CONCURRENT_CALLS: usize = 8;
@@ -78,7 +77,15 @@ async fn fetch_sources(
             .is_some_and(|server| server.starts_with("Libpod"));
         let mut container = retain_keys(reply.json, &CONTAINER_FIELDS);
         if facts.podman {
-            add_bounding_capabilities(engine, &mut container).await;
+            // Only Podman's own API reports the granted capabilities. If the call fails, they are inferred from
+            // `CapDrop` instead.
+            let id = escape_segment(text(&container["Id"]));
+            let path = format!("/v4.0.0/libpod/containers/{id}/json");
+            if let Ok(native) = engine.get_json(&path).await
+                && let Some(fields) = container.as_object_mut()
+            {
+                fields.insert("BoundingCaps".to_owned(), native["BoundingCaps"].clone());
+            }
         }
         let image = images.get(text(&container["Image"])).cloned().flatten();
         // The tag may have moved since the container was created. If so, find its current image.
@@ -98,18 +105,6 @@ async fn fetch_sources(
         });
     }
     Ok(sources)
-}
-
-/// Adds the granted capabilities, which only Podman's own API reports. If the call fails, they are
-/// inferred from `CapDrop` instead.
-async fn add_bounding_capabilities(engine: &Engine, container: &mut Value) {
-    let id = escape_segment(text(&container["Id"]));
-    let path = format!("/v4.0.0/libpod/containers/{id}/json");
-    if let Ok(native) = engine.get_json(&path).await
-        && let Some(fields) = container.as_object_mut()
-    {
-        fields.insert("BoundingCaps".to_owned(), native["BoundingCaps"].clone());
-    }
 }
 
 /// Fetches the containers' images by ID. A removed image maps to `None`.
@@ -151,19 +146,14 @@ async fn referenced_names(
     }
     for reply in replies {
         let mode = text(&reply.json["HostConfig"]["NetworkMode"]);
-        if is_network_id(mode)
-            && let Some(network) = if_exists(engine.inspect_network(mode).await)?
-        {
+        // The mode can be a short (12 digits) or full network ID. Before a container's first start, its inspect
+        // data has no network ID to compare the mode with.
+        let is_network_id = mode.len() >= 12 && mode.bytes().all(|byte| byte.is_ascii_hexdigit());
+        if is_network_id && let Some(network) = if_exists(engine.inspect_network(mode).await)? {
             names.insert(mode.to_owned(), Value::from(text(&network["Name"])));
         }
     }
     Ok(names)
-}
-
-/// Returns whether a network mode looks like a short (12 digits) or full network ID. Before a
-/// container's first start, its inspect data has no network ID to compare the mode with.
-fn is_network_id(mode: &str) -> bool {
-    mode.len() >= 12 && mode.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
 /// The fields needed to build a command. Dropping the others halves the memory used by each of

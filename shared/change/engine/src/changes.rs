@@ -50,9 +50,7 @@ fn describe(run: &Run, step @ (id, member): &(StepId, Option<String>)) -> Option
         _ => "not undone",
     };
     let state = if is_done { "done" } else { "begun" };
-    let member = member
-        .as_ref()
-        .map_or_else(String::new, |name| format!(" {name}"));
+    let member = member.as_ref().map_or_default(|name| format!(" {name}"));
     Some(format!("{id}{member}: {state}, and {disposition}"))
 }
 

@@ -30,6 +30,7 @@ use model::Observation;
 
 use self::lease::Lease;
 use self::peers::Peers;
+use crate::StepId;
 use crate::progress::{Detail, Progress, Remark};
 use crate::{Cluster, Failure, Kind, Options};
 use journal::{Event, Journal, Run, load_runs};
@@ -220,6 +221,10 @@ impl Context {
         self.run.borrow().begun_at.is_some()
     }
 
+    pub fn has_done(&self, step: StepId, member: Option<String>) -> bool {
+        self.run.borrow().done.contains(&(step, member))
+    }
+
     /// Opens and locks the journal. Refuses if another process has it open, or wrote to it after it was read.
     pub fn open_journal(&mut self) -> Result<(), ShownError> {
         if self.journal.is_some() {
@@ -318,10 +323,7 @@ impl Context {
 
     /// Fails if the user has pressed Ctrl-C.
     pub fn check_stop(&self) -> Result<(), ShownError> {
-        match self.stop.is_set() {
-            true => Err(Failure::Stopped.into_error()),
-            false => Ok(()),
-        }
+        (!self.stop.is_set()).ok_or_else(|| Failure::Stopped.into_error())
     }
 
     /// Waits for Ctrl-C and returns its error. Callers race this against a long transfer.

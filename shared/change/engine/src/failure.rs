@@ -48,10 +48,7 @@ impl Failure {
     /// Fails with the refusals that the user has not overridden, if there are any.
     pub fn check_refusals(mut refusals: Vec<Refusal>) -> Result<(), Self> {
         refusals.retain(|refusal| !refusal.overridden);
-        match refusals.is_empty() {
-            true => Ok(()),
-            false => Err(Self::Refused(refusals)),
-        }
+        refusals.is_empty().ok_or(Self::Refused(refusals))
     }
 }
 

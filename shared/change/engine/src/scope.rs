@@ -35,7 +35,11 @@ impl Scope {
         // With fewer than three voters, one interruption already costs the quorum.
         let needs_files = view.has_nospace_alarm() && view.quorum.voters >= 3;
         let unlockable = view.voters().filter(|it| {
-            needs_files && it.health.is_healthy() && !has_node(access.via, it.observed)
+            let is_reached = |it: &model::ProcessObservation| {
+                matches!(access.via, Via::Ssh | Via::Local) || it.is_plain_container()
+            };
+            let has_node = it.observed.process.as_ref().is_some_and(is_reached);
+            needs_files && it.health.is_healthy() && !has_node
         });
         let context = translate_flags(&access.flags, &[("--context", "")]).pop();
         Self {
@@ -130,13 +134,6 @@ fn flag_for(via: Via, member: &MemberObservation) -> Option<String> {
         Via::Docker => format!("--docker-host {}", quote(seen_on?)),
         _ => format!("--endpoints {}", quote(member.endpoint.as_ref()?)),
     })
-}
-
-fn has_node(via: Via, member: &MemberObservation) -> bool {
-    let is_reached = |it: &model::ProcessObservation| {
-        matches!(via, Via::Ssh | Via::Local) || it.is_plain_container()
-    };
-    member.process.as_ref().is_some_and(is_reached)
 }
 
 /// Whether the kubeconfig's server is one of the hosts, or a slow API server has listed one of them after all.

@@ -22,7 +22,11 @@ pub async fn locate(
 ) -> Result<(Observation, String, ResolvedTarget), ShownError> {
     let find_by_names = |observation: &Observation| {
         let find_by = |name: &str| {
-            let resolved = find(observation, name, is_known_node(cluster, name));
+            let mut engines = cluster.settings().docker_hosts.iter();
+            let nodes = cluster.settings().nodes.all();
+            let is_known_node = engines.any(|engine| engine.node.as_deref() == Some(name))
+                || nodes.iter().any(|node| node.has_name(name));
+            let resolved = find(observation, name, is_known_node);
             resolved.map(|resolved| (name.to_owned(), resolved))
         };
         let result = match unfinished {
@@ -50,11 +54,4 @@ pub async fn locate(
     }
     let (matched_name, resolved) = find_by_names(&observation)?;
     Ok((observation, matched_name, resolved))
-}
-
-fn is_known_node(cluster: &Cluster, name: &str) -> bool {
-    let mut engines = cluster.settings().docker_hosts.iter();
-    let nodes = cluster.settings().nodes.all();
-    engines.any(|engine| engine.node.as_deref() == Some(name))
-        || nodes.iter().any(|node| node.has_name(name))
 }

@@ -63,7 +63,15 @@ fn unreachable_refusal(request: &NodeRequest<'_>, health_command: &str) -> Refus
     if !access_notes.is_empty() {
         sentence += &format!(": {access_notes}");
     }
-    let unmatched = unmatched_processes(request).join(", ");
+    // Processes that look like etcd but match no member, such as backup jobs and exporters.
+    let mut unmatched = Vec::new();
+    for member in &request.observation.members {
+        if let (None, Some(process)) = (&member.listed, &member.process) {
+            let (name, state, seen_on) = (&process.name, &process.state_text, &process.seen_on);
+            unmatched.push(format!("\"{name}\" ({state}) on {seen_on}"));
+        }
+    }
+    let unmatched = unmatched.join(", ");
     if !unmatched.is_empty() {
         sentence += &format!("; these processes match no member's name or URL: {unmatched}");
     }
@@ -94,17 +102,4 @@ fn unreachable_refusal(request: &NodeRequest<'_>, health_command: &str) -> Refus
     }
     commands.extend(request.remove_command().filter(|_| may_be_gone));
     refusal.with_commands(commands)
-}
-
-/// Processes that look like etcd but match no member, such as backup jobs and exporters.
-fn unmatched_processes(request: &NodeRequest<'_>) -> Vec<String> {
-    let members = request.observation.members.iter();
-    members
-        .filter(|member| member.listed.is_none())
-        .filter_map(|member| member.process.as_ref())
-        .map(|process| {
-            let (name, state, seen_on) = (&process.name, &process.state_text, &process.seen_on);
-            format!("\"{name}\" ({state}) on {seen_on}")
-        })
-        .collect()
 }

@@ -38,8 +38,9 @@ pub trait MemberManager {
     /// A description for messages, such as `container "etcd" on ssh://root@10.0.0.2`.
     fn description(&self) -> String;
 
-    /// Adopts the ID of an unfinished operation (a *run*) that this process resumes.
-    fn set_run_id(&mut self, run: &str);
+    /// Adopts the ID of an unfinished operation (a *run*) that this process resumes. The default ignores it,
+    /// for a manager that names nothing on the node after a run.
+    fn set_run_id(&mut self, _: &str) {}
 
     /// Inspects the process, its settings, its data and the locks.
     async fn observe(&self) -> Result<NodeView, NodeError>;

@@ -144,7 +144,6 @@ pub struct DataView {
     /// The paths of the data that earlier runs have already set aside here, as `NAME.before-STAMP`.
     pub set_aside: Vec<String>,
     /// The directory to which data is moved once it is set aside. `None` without `--aside-dir`.
-    #[serde(default)]
     pub aside: Option<AsideView>,
     /// etcd's own certificates, if their files are readable.
     #[serde(default)]
@@ -336,7 +335,6 @@ pub struct RunRecord {
     pub old_id: Option<MemberId>,
     /// The stamp in the names of everything that the run sets aside.
     pub stamp: String,
-    #[serde(default)]
     pub aside_dir: Option<String>,
     /// The member's definition before the run changed it.
     pub saved: MemberDefinition,

@@ -44,7 +44,14 @@ pub async fn abandon(
     }
     let unlocked_count = match context.cluster.observe_fully().await {
         Ok(observation) => {
-            check_not_running(&context, &observation).await?;
+            // The run is active elsewhere if its lock in etcd has a token that the local journal does not know.
+            let known = context.run();
+            if let Ok(Some(holder)) = context.cluster.lock_holder(&observation).await
+                && holder.run == known.run
+                && !known.tokens.contains(&holder.token)
+            {
+                return Err(holder.refusal().to_error());
+            }
             // An empty target excludes no member, so any healthy voter may receive the release.
             context.adopt(observation.clone(), &Target::default());
             // If the release fails, the lock key in etcd expires with its lease.
@@ -90,17 +97,6 @@ pub async fn abandon(
         context.options.health_command()
     ));
     Ok(exit::DONE)
-}
-
-/// Refuses if the run is active elsewhere: its lock in etcd has a token that the local journal does not know.
-async fn check_not_running(context: &Context, observation: &Observation) -> Result<(), ShownError> {
-    let run = context.run();
-    match context.cluster.lock_holder(observation).await {
-        Ok(Some(holder)) if holder.run == run.run && !run.tokens.contains(&holder.token) => {
-            Err(holder.refusal().to_error())
-        }
-        _ => Ok(()),
-    }
 }
 
 /// Removes the run's lock from every reachable node, and returns the number of locks removed.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use base::error::ShownError;
 use cli::system::{create_private_dir, sync_dir};
 use diagnosis::distributions::HasProcedures as _;
-use diagnosis::view::{ClusterView, MemberView};
+use diagnosis::view::ClusterView;
 use engine::journal::Run;
 use engine::{Context, Environment, Failure, Kind};
 use etcd_files::Comparison;
@@ -63,7 +63,16 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
     }
     let view = ClusterView::new(&observation);
     check_login(&view, &context)?;
-    let source = best_source(&view).ok_or_else(|| {
+    // Prefer a healthy voter whose data a quorum has too, and then the one that has applied the most entries.
+    let best = view
+        .responding_members()
+        .filter(|member| member.is_voter() && !view.has_wrong_data(member.id()))
+        .max_by_key(|member| {
+            let applied = member.observed.status.value().map(|s| s.raft_applied_index);
+            let is_confirmed = view.compare_with_quorum(member) == Comparison::Agrees;
+            (member.health.is_healthy(), is_confirmed, applied)
+        });
+    let source = best.ok_or_else(|| {
         ShownError::failed("no member responds that could send a snapshot").with_hint(format!(
             "find out why:\n  {}",
             context.options.health_command()
@@ -72,7 +81,12 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
     let unconfirmed = match view.compare_with_quorum(source) {
         Comparison::Agrees => None,
         Comparison::Differs(groups) if source.health.is_healthy() => {
-            return Err(differing_data(&view, &groups));
+            let message =
+                format!("the members hold different data, and no majority agrees: {groups}");
+            return Err(ShownError::refused(message).with_hint(format!(
+                "this check prints the commands that save each member's data:\n  {}",
+                view.commands().health_command()
+            )));
         }
         // Without a quorum, one member's data is all that can be saved.
         Comparison::Differs(groups) => Some(format!("the members differ: {groups}")),
@@ -120,25 +134,6 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         unconfirmed,
         also_needed: observation.procedures().extra_backup_items(),
     })
-}
-
-/// Prefers a healthy voter whose data a quorum has too, and then the one that has applied the most entries.
-fn best_source<'v, 'a>(view: &'v ClusterView<'a>) -> Option<&'v MemberView<'a>> {
-    view.responding_members()
-        .filter(|member| member.is_voter() && !view.has_wrong_data(member.id()))
-        .max_by_key(|member| {
-            let applied = member.observed.status.value().map(|s| s.raft_applied_index);
-            let is_confirmed = view.compare_with_quorum(member) == Comparison::Agrees;
-            (member.health.is_healthy(), is_confirmed, applied)
-        })
-}
-
-fn differing_data(view: &ClusterView<'_>, groups: &str) -> ShownError {
-    let message = format!("the members hold different data, and no majority agrees: {groups}");
-    ShownError::refused(message).with_hint(format!(
-        "this check prints the commands that save each member's data:\n  {}",
-        view.commands().health_command()
-    ))
 }
 
 /// Converts a failure to an error with this command's own advice. The usual advice assumes that a

@@ -67,10 +67,7 @@ impl<'a> MaintenanceClient<'a> {
         sent.await.or_else(|error| {
             let mut texts = error.causes().iter().map(String::as_str);
             let is_already_compacted = |text: &str| text.contains("has been compacted");
-            match is_already_compacted(error.message()) || texts.any(is_already_compacted) {
-                true => Ok(()),
-                false => Err(error),
-            }
+            (is_already_compacted(error.message()) || texts.any(is_already_compacted)).ok_or(error)
         })
     }
 

@@ -8,7 +8,7 @@ use base::error::ShownError;
 use engine::command::Continuation;
 use engine::interrupt::cancel_on_interrupt;
 use engine::journal::Run;
-use engine::{Environment, Kind, Operation, Options, command};
+use engine::{Environment, Kind, Operation, command};
 
 use crate::defrag::Defrag;
 use crate::move_leader::LeadershipTransfer;
@@ -107,7 +107,16 @@ impl Unfinished<'_> {
         }
         // `name` has the form of a recovery's run id, but this machine has no journal of it.
         if let Some(stamp) = base::stamp::of_recovery(name).filter(|_| run.is_none()) {
-            return Err(missing_recovery_error(name, stamp, &environment.options));
+            // A recovery keeps no record on the nodes, so another machine cannot take it over.
+            let message = format!("this machine has no journal of an unfinished recovery {name}");
+            return Err(ShownError::usage(message).with_hint(format!(
+                "Run this command as the user and on the machine that started it. If that journal is lost, \
+                 make sure that the recovery is no longer running, and abandon it:\n  {}\n\
+                 If the recovered cluster was never started and a node has member.before-{stamp}, that is \
+                 its old data. Move any `member` aside and rename that directory to `member` before you recover again. \
+                 Docker containers then keep the restart policy `no`. Afterwards, set your usual policy on the running etcd containers only.",
+                environment.options.abandon_command(name),
+            )));
         }
         if continuation != Continuation::Resume {
             // A rollback reads nothing from `--aside-dir`, which may be gone.
@@ -161,17 +170,4 @@ impl Unfinished<'_> {
             }
         }
     }
-}
-
-/// A recovery keeps no record on the nodes, so another machine cannot take it over.
-fn missing_recovery_error(run: &str, stamp: &str, options: &Options) -> ShownError {
-    let message = format!("this machine has no journal of an unfinished recovery {run}");
-    ShownError::usage(message).with_hint(format!(
-        "Run this command as the user and on the machine that started it. If that journal is lost, \
-         make sure that the recovery is no longer running, and abandon it:\n  {}\n\
-         If the recovered cluster was never started and a node has member.before-{stamp}, that is \
-         its old data. Move any `member` aside and rename that directory to `member` before you recover again. \
-         Docker containers then keep the restart policy `no`. Afterwards, set your usual policy on the running etcd containers only.",
-        options.abandon_command(run),
-    ))
 }

@@ -2,8 +2,8 @@
 //! The certificates without which no member of a rehearsal answers a client or a peer. A backup has every
 //! Secret of a cluster, and any user of this machine can connect to the members' ports.
 
-use std::io::{self, Write as _};
-use std::path::{Path, PathBuf};
+use std::io::Write as _;
+use std::path::Path;
 
 use bytes::Bytes;
 use cli::system::private_file;
@@ -12,6 +12,7 @@ use rcgen::{
     KeyPair,
 };
 
+use super::directory::file_error;
 use super::error::RehearsalError;
 
 pub(crate) const CA_FILE: &str = "ca.crt";
@@ -58,7 +59,7 @@ impl Authority {
             let path = directory.join(name);
             let file = private_file().write(true).create_new(true).open(&path);
             file.and_then(|mut it| it.write_all(text.as_bytes()))
-                .map_err(file_error(path))?;
+                .map_err(file_error(&path))?;
         }
         Ok(())
     }
@@ -73,18 +74,9 @@ impl Authority {
             header.set_mode(0o600);
             archive
                 .append_data(&mut header, name, text.as_bytes())
-                .map_err(file_error(name.into()))?;
+                .map_err(file_error(name.as_ref()))?;
         }
-        Ok(archive
-            .into_inner()
-            .map_err(file_error(member.into()))?
-            .into())
-    }
-}
-
-fn file_error(path: PathBuf) -> impl FnOnce(io::Error) -> RehearsalError {
-    move |error| RehearsalError::File {
-        path: path.display().to_string(),
-        why: error.to_string(),
+        let bytes = archive.into_inner().map_err(file_error(member.as_ref()))?;
+        Ok(bytes.into())
     }
 }

@@ -87,9 +87,12 @@ pub async fn remove(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
 /// Removes what exists now. Containers go first, because they use the networks and volumes.
 async fn removal_pass(engine: &Engine, id: &str) -> Result<Removed, EngineError> {
     let mut removed = Removed::default();
-    for container in container_ids(engine, id).await? {
+    // This includes replaced containers, and the helpers that an operation starts to work on a member's files.
+    let listed = engine.all_containers().await?;
+    let matching = listed.iter().filter(|entry| belongs_to(entry, id));
+    for container in matching.filter_map(|entry| entry["Id"].as_str()) {
         let (volumes, force) = (true, true);
-        match engine.remove_container(&container, volumes, force).await {
+        match engine.remove_container(container, volumes, force).await {
             Ok(()) | Err(EngineError::NotFound { .. }) => removed.containers += 1,
             Err(error) => return Err(error),
         }
@@ -107,16 +110,6 @@ async fn removal_pass(engine: &Engine, id: &str) -> Result<Removed, EngineError>
         removed.volumes += 1;
     }
     Ok(removed)
-}
-
-/// Returns the IDs of the members' containers, including replaced ones, and of the helper
-/// containers that an operation starts to work on a member's files.
-async fn container_ids(engine: &Engine, id: &str) -> Result<Vec<String>, EngineError> {
-    let listed = engine.all_containers().await?;
-    let matching = listed.iter().filter(|entry| belongs_to(entry, id));
-    Ok(matching
-        .filter_map(|entry| entry["Id"].as_str().map(str::to_owned))
-        .collect())
 }
 
 /// Whether a listed container belongs to the rehearsal. A helper container lacks the rehearsal's label. Its

@@ -137,28 +137,19 @@ pub async fn wait_healthy(
             return Ok(());
         }
         if started.elapsed() > START_TIMEOUT {
+            let mut why = format!("{healthy} of {member_count} members answer");
+            for number in 1..=member_count {
+                let name = names::member(id, number);
+                let lines = engine.logs_tail(&name, 1, None).await.unwrap_or_default();
+                if let Some(line) = lines.last() {
+                    why.push_str(&format!("; {name} said last: {}", line.text));
+                }
+            }
             return Err(RehearsalError::NotUp {
                 seconds: START_TIMEOUT.as_secs(),
-                why: describe_failure(engine, id, healthy, member_count).await,
+                why,
             });
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
-}
-
-async fn describe_failure(
-    engine: &Engine,
-    id: &str,
-    healthy: usize,
-    member_count: usize,
-) -> String {
-    let mut why = format!("{healthy} of {member_count} members answer");
-    for number in 1..=member_count {
-        let name = names::member(id, number);
-        let lines = engine.logs_tail(&name, 1, None).await.unwrap_or_default();
-        if let Some(line) = lines.last() {
-            why.push_str(&format!("; {name} said last: {}", line.text));
-        }
-    }
-    why
 }

@@ -121,7 +121,7 @@ fn try_lock(file: &File) -> io::Result<bool> {
     }
 }
 
-fn file_error(path: &Path) -> impl Fn(io::Error) -> RehearsalError + '_ {
+pub(crate) fn file_error(path: &Path) -> impl Fn(io::Error) -> RehearsalError + '_ {
     move |error| RehearsalError::File {
         path: path.display().to_string(),
         why: error.to_string(),

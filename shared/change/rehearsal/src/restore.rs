@@ -43,7 +43,17 @@ pub async fn restore(
         let mut output = ContainerOutput::default();
         // etcd 3.5 added etcdutl, and 3.6 removed etcdctl's restore (etcd CHANGELOG-3.5, 3.6).
         for program in ["etcdutl", "etcdctl"] {
-            let command = restore_command(program, id, number, member_count);
+            let command = vec![
+                program.to_owned(),
+                "snapshot".to_owned(),
+                "restore".to_owned(),
+                format!("{}/{SNAPSHOT_FILE}", request::SNAPSHOT_MOUNT_POINT),
+                format!("--name={}", names::member(id, number)),
+                format!("--data-dir={}", request::DATA_DIR),
+                format!("--initial-cluster={}", initial_cluster(id, member_count)),
+                format!("--initial-cluster-token={}", initial_cluster_token(id)),
+                format!("--initial-advertise-peer-urls={}", peer_url(id, number)),
+            ];
             let command: Vec<&str> = command.iter().map(String::as_str).collect();
             let body = request::one_shot(id, image, &command, &mounts);
             // All containers share the snapshot's volume, so only the first one uploads it.
@@ -75,28 +85,13 @@ pub async fn restore(
             }
         }
         if output.code != 0 {
-            return Err(snapshot_error(last_line(&output.text)));
+            let mut lines = output.text.lines().map(str::trim);
+            let line = lines.rfind(|line| !line.is_empty());
+            return Err(snapshot_error(
+                line.unwrap_or("no error message").to_owned(),
+            ));
         }
     }
     engine.remove_volume(&volume).await?;
     Ok(())
-}
-
-fn restore_command(program: &str, id: &str, number: usize, member_count: usize) -> Vec<String> {
-    vec![
-        program.to_owned(),
-        "snapshot".to_owned(),
-        "restore".to_owned(),
-        format!("{}/{SNAPSHOT_FILE}", request::SNAPSHOT_MOUNT_POINT),
-        format!("--name={}", names::member(id, number)),
-        format!("--data-dir={}", request::DATA_DIR),
-        format!("--initial-cluster={}", initial_cluster(id, member_count)),
-        format!("--initial-cluster-token={}", initial_cluster_token(id)),
-        format!("--initial-advertise-peer-urls={}", peer_url(id, number)),
-    ]
-}
-
-fn last_line(text: &str) -> String {
-    let line = text.lines().rev().find(|line| !line.trim().is_empty());
-    line.unwrap_or("no error message").trim().to_owned()
 }

@@ -351,7 +351,9 @@ impl Commands<'_> {
         let user = self.flags_for(&[("--user", "ETCDCTL_USER")]);
         let user = user.first().map(|(_, name)| name.as_str());
         let tty_flags = if user.is_some() { "-it " } else { "" };
-        let endpoint = non_default_endpoint(member).map(quote);
+        // Any port but etcdctl's default must be passed, because 2379 can belong to another member on the machine.
+        let endpoint = member.endpoint.as_deref();
+        let endpoint = endpoint.filter(|it| !it.ends_with(":2379")).map(quote);
         let endpoint_flag = optional_setting("--endpoints", endpoint.as_deref());
         let user_flag = optional_setting("--user", user);
         let command = match self.exec_target(member) {
@@ -617,13 +619,6 @@ fn certificates(process: &ProcessObservation) -> Vec<TlsFile> {
 fn certificate_flags(process: &ProcessObservation) -> String {
     let files = certificates(process).into_iter();
     Vec::from_iter(files.map(|file| format!("{}={} ", file.flag, file.path))).concat()
-}
-
-/// Returns the member's endpoint unless it uses etcdctl's default port, 2379. Any other endpoint must be
-/// passed to etcdctl, because port 2379 can belong to another member on the same machine.
-fn non_default_endpoint(member: &MemberObservation) -> Option<&str> {
-    let endpoint = member.endpoint.as_deref()?;
-    (!endpoint.ends_with(":2379")).then_some(endpoint)
 }
 
 /// Splits `namespace/name`. The namespace defaults to `kube-system`.

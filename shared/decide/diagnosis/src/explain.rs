@@ -11,7 +11,7 @@ use etcd_logs::Catalogue;
 use planner::RefusalId;
 
 use crate::blockers::quorum::RESTORE_STEPS;
-use crate::other_ids::{OTHER_IDS, OtherId};
+use crate::other_ids::OTHER_IDS;
 use crate::rules::{self, Rule};
 
 pub fn explain(id: &str) -> Result<String, ShownError> {
@@ -24,7 +24,8 @@ pub fn explain(id: &str) -> Result<String, ShownError> {
         .map(rule_text)
         .or(etcd_logs::explain(signatures()?, id));
     let refusal = RefusalId::ALL.iter().find(|known| known.as_str() == id);
-    let other = OTHER_IDS.iter().find(|it| it.id == id).map(other_text);
+    let other = OTHER_IDS.iter().find(|it| it.id == id);
+    let other = other.map(|it| format!("{id}: {}\n\nWhat to do\n  {}\n", it.title, it.remedy));
     let parts = [
         finding,
         refusal.map(refusal_text),
@@ -36,7 +37,13 @@ pub fn explain(id: &str) -> Result<String, ShownError> {
         return Ok(parts.join("\n"));
     }
     let mut error = ShownError::usage(format!("there is no finding or refusal with the id {id:?}"));
-    let similar = similar_ids(id, &all_ids()?);
+    // Suggest at most five ids that share a word with what was asked for.
+    let words: Vec<&str> = id.split('-').filter(|word| word.len() > 1).collect();
+    let shared_words = |other: &str| words.iter().filter(|word| other.contains(**word)).count();
+    let mut similar = all_ids()?;
+    similar.retain(|other| shared_words(other) > 0);
+    similar.sort_by_key(|other| (std::cmp::Reverse(shared_words(other)), other.clone()));
+    similar.truncate(5);
     if !similar.is_empty() {
         error = error.with_hint(format!("similar ids are {}", similar.join(", ")));
     }
@@ -84,10 +91,6 @@ fn signatures() -> Result<&'static Catalogue, ShownError> {
     })
 }
 
-fn other_text(OtherId { id, title, remedy }: &OtherId) -> String {
-    format!("{id}: {title}\n\nWhat to do\n  {remedy}\n")
-}
-
 fn refusal_text(id: &RefusalId) -> String {
     let (title, why, flag) = (id.title(), id.why(), id.lifted_by().unwrap_or("None."));
     let mut text = format!(
@@ -117,17 +120,6 @@ fn rule_text((family, entry): (&str, &Rule)) -> String {
         remedy = entry.remedy,
         reference = entry.reference,
     )
-}
-
-/// Ids that share a word with what was asked for, at most five.
-fn similar_ids(id: &str, all: &[String]) -> Vec<String> {
-    let words: Vec<&str> = id.split('-').filter(|word| word.len() > 1).collect();
-    let shared_words = |other: &str| words.iter().filter(|word| other.contains(**word)).count();
-    let mut similar = all.to_vec();
-    similar.retain(|other| shared_words(other) > 0);
-    similar.sort_by_key(|other| (std::cmp::Reverse(shared_words(other)), other.clone()));
-    similar.truncate(5);
-    similar
 }
 
 #[cfg(test)]

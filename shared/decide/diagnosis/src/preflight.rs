@@ -2,8 +2,6 @@
 
 //! Decides whether a node may be rebooted: its members must start again, and the others must keep the quorum.
 
-use std::fmt;
-
 use derive_more::Display;
 use etcd_files::StartCheck;
 use model::{Basis, Break, MemberId, MemberObservation, NodeCheck, Observation};
@@ -25,25 +23,36 @@ pub struct NextStart {
     pub files: Option<StartCheck>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Display)]
+#[display("{part} ({reason})")]
 pub struct Unchecked {
     pub part: Part,
     pub reason: String,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Display)]
 #[serde(rename_all = "kebab-case")]
 pub enum Part {
     /// Whatever the other results do not cover.
+    #[display("the next start")]
     Everything,
+    #[display("the boot")]
     Boot,
+    #[display("the definition")]
     Definition,
+    #[display("the kubelet")]
     Kubelet,
+    #[display("the container runtime")]
     Runtime,
+    #[display("the program and its settings")]
     Settings,
+    #[display("the address")]
     Address,
+    #[display("the permissions")]
     Permissions,
+    #[display("the files")]
     Files,
+    #[display("the disk's errors")]
     Disk,
 }
 
@@ -349,22 +358,4 @@ fn summary(nodes: &[NodeForecast]) -> Option<String> {
         ),
         _ => "each node may be rebooted, one at a time: every member would start again".to_owned(),
     })
-}
-
-impl fmt::Display for Unchecked {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let part = match self.part {
-            Part::Everything => "the next start",
-            Part::Boot => "the boot",
-            Part::Definition => "the definition",
-            Part::Kubelet => "the kubelet",
-            Part::Runtime => "the container runtime",
-            Part::Settings => "the program and its settings",
-            Part::Address => "the address",
-            Part::Permissions => "the permissions",
-            Part::Files => "the files",
-            Part::Disk => "the disk's errors",
-        };
-        write!(f, "{part} ({})", self.reason)
-    }
 }

@@ -111,10 +111,8 @@ impl ClusterView<'_> {
 
     /// Returns our `restart` command if it can manage the member.
     pub(crate) fn restart_command(&self, member: &MemberView<'_>) -> Option<Command> {
-        let (process, distribution) = (
-            member.observed.process.as_ref()?,
-            self.observation.distribution(),
-        );
+        let process = member.observed.process.as_ref()?;
+        let distribution = self.observation.distribution();
         let is_unit_understood = member.host().is_some_and(|it| {
             it.unit_forces_new_cluster.is_some() || it.unchecked_settings.is_some()
         });
@@ -193,8 +191,7 @@ impl ClusterView<'_> {
     pub fn with_repair_precaution(&self, member: &MemberView<'_>, refusal: Refusal) -> Refusal {
         let precautions = self
             .index_of(member)
-            .map(|index| precautions_for_repair(&self.situation(), index))
-            .unwrap_or_default();
+            .map_or_default(|index| precautions_for_repair(&self.situation(), index));
         if precautions.is_empty() {
             return refusal;
         }
@@ -205,10 +202,8 @@ impl ClusterView<'_> {
 
     /// The runs in this machine's journals, and then those that only their locks on the nodes show.
     fn open_runs(&self) -> Vec<OpenRun> {
-        let (local, recovery) = (
-            &self.observation.unfinished_runs,
-            self.observation.unfinished_recovery(),
-        );
+        let local = &self.observation.unfinished_runs;
+        let recovery = self.observation.unfinished_recovery();
         let resume = |text: String, run| {
             Remedy::new(
                 Need::Attention,

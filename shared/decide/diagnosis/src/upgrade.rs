@@ -13,8 +13,8 @@ use base::human::pluralize;
 use base::plugin::Plugin;
 use derive_more::Display;
 use etcd_files::{StartCheck, V2Content};
+use model::Version;
 use model::releases::{flag_removed_in, minimum_before_upgrade_to};
-use model::{EtcdConfig, Version};
 use serde::Serialize;
 
 use crate::report::{Assessment, Verdict};
@@ -222,7 +222,9 @@ fn check_flags(report: &mut UpgradeReport, assessment: &Assessment, target: Upgr
     let mut without_flags = Vec::new();
     for (_, member) in assessment.observation.listed() {
         let config = member.process.as_ref().map(|process| &process.config);
-        if !config.is_some_and(has_settings) {
+        // Without any of the usual flags, the settings are in an unread file or environment.
+        let usual = ["name", "data-dir", "listen-client-urls"];
+        if !config.is_some_and(|it| usual.iter().any(|flag| it.flags.contains_key(*flag))) {
             without_flags.push(member.label.as_str());
         }
         let Some(config) = config else { continue };
@@ -268,13 +270,6 @@ fn check_flags(report: &mut UpgradeReport, assessment: &Assessment, target: Upgr
         let unseen = item("flags", title, remedy).with_command(command);
         report.not_checked.push(unseen);
     }
-}
-
-/// Whether `config` has any of the usual flags. If not, the settings are in an unread file or environment.
-fn has_settings(config: &EtcdConfig) -> bool {
-    ["name", "data-dir", "listen-client-urls"]
-        .iter()
-        .any(|flag| config.flags.contains_key(*flag))
 }
 
 const V2_KEYS_REMEDY: &str = "On 3.5 with --enable-v2, migrate and delete the v2 keys, users and roles. Then lower --snapshot-count until every member has written a new raft snapshot.";

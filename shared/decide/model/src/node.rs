@@ -16,7 +16,6 @@ pub struct KubernetesObservation {
     /// Whether the API server answers; the reason if not.
     pub reachable: Option<Result<(), String>>,
     /// How etcd is deployed, according to the API's objects.
-    #[serde(default)]
     pub etcd: Option<EtcdDeploymentSummary>,
     /// Control-plane and etcd nodes.
     pub nodes: Vec<NodeObservation>,

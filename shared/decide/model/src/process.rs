@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{EtcdConfig, HostFacts, PodFacts, Probe, StartChain};
 
 /// The state of the container, pod or unit that runs etcd.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ProcessObservation {
     pub kind: ProcessKind,
     /// Name of the container, pod (`namespace/name`) or unit.
@@ -102,23 +102,7 @@ impl ProcessObservation {
             kind,
             name,
             state,
-            seen_on: String::new(),
-            state_text: String::new(),
-            id: None,
-            node: None,
-            image: None,
-            exit_code: None,
-            restart_count: None,
-            started_at: None,
-            finished_at: None,
-            error: None,
-            restart_policy: None,
-            pod: None,
-            host: None,
-            oom_killed: false,
-            config: EtcdConfig::default(),
-            log: Probe::NotTried,
-            setup: ProcessSetup::default(),
+            ..Self::default()
         }
     }
 
@@ -165,17 +149,18 @@ impl ProcessObservation {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProcessKind {
     /// A container of a Docker engine (or Podman's compatible socket).
     DockerContainer,
     Pod,
     /// A systemd unit or plain process, on this machine or on a node reached over ssh.
+    #[default]
     LocalProcess,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ProcessState {
     Running,
@@ -187,6 +172,7 @@ pub enum ProcessState {
     Exited,
     /// Created but never started.
     Created,
+    #[default]
     Unknown,
 }
 

@@ -32,11 +32,8 @@ impl Choice {
     pub fn new(label: impl Into<String>, commands: impl IntoIterator<Item = Command>) -> Self {
         Self {
             label: label.into(),
-            loses: None,
-            lost_objects: None,
-            details: Vec::new(),
             commands: commands.into_iter().collect(),
-            answer: None,
+            ..Self::default()
         }
     }
 
@@ -83,8 +80,6 @@ impl Choice {
     }
 
     pub(super) fn first_commands(choices: &[Self]) -> Vec<Command> {
-        choices
-            .first()
-            .map_or_else(Vec::new, |first| first.commands.clone())
+        choices.first().map_or_default(|it| it.commands.clone())
     }
 }

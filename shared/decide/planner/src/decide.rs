@@ -176,18 +176,15 @@ impl<'p> Planner<'p> {
             true => StepKind::Decision,
             false => StepKind::Manual,
         };
-        let position = self.entries.len();
-        let (member, shown) = (proposal.member, Shown::Everywhere);
-        self.entries.push(Entry {
+        self.entries.push_mut(Entry {
             proposal: Some(proposal),
-            member,
+            member: proposal.member,
             phase,
             is_precaution: false,
             kind,
-            shown,
+            shown: Shown::Everywhere,
             remedy,
-        });
-        &mut self.entries[position]
+        })
     }
 
     /// Adds a step that `repair` runs if it consists of operations.

@@ -109,14 +109,14 @@ impl Refusal {
 
     /// Returns what to do instead, for a plan.
     pub fn to_remedy(&self) -> Remedy {
+        // A hint can begin in lower case and lack its full stop.
+        let mut text = self.remedy.trim_end_matches([':', '.']).to_owned() + ".";
+        if let Some(first) = text.get_mut(..1) {
+            first.make_ascii_uppercase();
+        }
         let single = || Remedy {
             choices: self.choices.clone(),
-            ..Remedy::new(
-                Need::Attention,
-                [],
-                as_sentence(&self.remedy),
-                self.commands.clone(),
-            )
+            ..Remedy::new(Need::Attention, [], text, self.commands.clone())
         };
         let remedy = self.actions.as_deref().cloned().unwrap_or_else(single);
         self.steps.iter().fold(remedy, Remedy::then)
@@ -174,13 +174,4 @@ impl Refusal {
             "Pass a user with the root role in `--user NAME`, and check its password.",
         )
     }
-}
-
-/// A hint can begin in lower case and lack its full stop.
-fn as_sentence(hint: &str) -> String {
-    let mut text = hint.trim_end_matches([':', '.']).to_owned() + ".";
-    text.get_mut(..1)
-        .into_iter()
-        .for_each(str::make_ascii_uppercase);
-    text
 }

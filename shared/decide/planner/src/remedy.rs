@@ -76,6 +76,16 @@ impl Remedy {
         }
     }
 
+    /// Like [`Self::new`], for commands that are plain shell lines.
+    pub fn with_lines(
+        need: Need,
+        effects: Vec<(MemberIndex, Effect)>,
+        text: impl Into<String>,
+        lines: impl IntoIterator<Item = String>,
+    ) -> Self {
+        Self::new(need, effects, text, lines.into_iter().map(Command::from))
+    }
+
     /// Adds an action that has to precede all others.
     #[must_use]
     pub fn first(mut self, text: impl Into<String>) -> Self {
@@ -98,10 +108,8 @@ impl Remedy {
 
     /// Splits the remedy into its actions, in order.
     pub fn into_actions(mut self) -> Vec<Self> {
-        let (before, after) = (
-            std::mem::take(&mut self.before),
-            std::mem::take(&mut self.after),
-        );
+        let before = std::mem::take(&mut self.before);
+        let after = std::mem::take(&mut self.after);
         let [before, after] =
             [before, after].map(|part| part.into_iter().flat_map(Self::into_actions).collect());
         [before, vec![self], after].concat()

@@ -40,14 +40,30 @@ impl Survey<'_> {
         let forced = self.member_indexes_where(|at, member| {
             lineages.by_member[at] == Lineage::Same && changes(member).any(is_forced)
         });
-        let may_have_discarded_writes = !wiped_voters.is_empty()
-            || !forced.is_empty()
-            || self.has_reached_unverified_member(&lineages.by_member);
+        // A member whose node was reached, but whose files could not be compared with the reference's, may have
+        // voted after being wiped.
+        let mut members = self.members.iter().zip(&lineages.by_member);
+        let has_reached_unverified_member =
+            members.any(|(m, lineage)| m.presence.is_reached() && *lineage == Lineage::Unverified);
+        let may_have_discarded_writes =
+            !wiped_voters.is_empty() || !forced.is_empty() || has_reached_unverified_member;
         // A new leader may discard entries of an older term. Normally no client was told that those writes
         // succeeded, but after a wipe or a forced start they may have been acknowledged. A WAL that differs
         // from the reference's in this way then counts as a different history.
         if may_have_discarded_writes {
-            for member in self.diverged_at_newer_term(&lineages) {
+            // The WAL of a `Same` member has forked from the reference's if the two end in different terms, and
+            // the one with the older term may hold writes that the newer one lacks.
+            let is_superseded = |member: &MemberFacts<'_>, by: &MemberFacts<'_>| {
+                let term = |member: &MemberFacts<'_>| member.wal().map(|log| log.end().term);
+                term(member) < term(by) && member.has_writes_outside(by.wal())
+            };
+            let diverged = self.member_indexes_where(|at, member| {
+                let reference = lineages.reference.map(|at| &self.members[at]);
+                lineages.by_member[at] == Lineage::Same
+                    && reference
+                        .is_some_and(|r| is_superseded(member, r) || is_superseded(r, member))
+            });
+            for member in diverged {
                 lineages.by_member[member] = Lineage::Different;
             }
         }
@@ -164,18 +180,6 @@ impl Survey<'_> {
         candidate.has_own_writes &= !member.has_only_shared_writes();
     }
 
-    /// Marks the members that a quorum removed as retired, so that they do not rejoin. `--source` is exempt.
-    fn mark_retired(&self, candidates: &mut [Candidate]) {
-        for (at, candidate) in candidates.iter_mut().enumerate() {
-            candidate.is_retired =
-                self.requested_source != Some(at) && self.is_retired(&self.members[at]);
-            if candidate.is_retired && candidate.role == Role::Voter {
-                let problem = "it was removed from the cluster, so it is not joined again";
-                candidate.problems.push(problem.to_owned());
-            }
-        }
-    }
-
     /// Decides who joins the recovered cluster, and whether it is safe to start any member.
     fn judge_cluster(
         &self,
@@ -197,7 +201,15 @@ impl Survey<'_> {
         for at in &rejoining {
             candidates[*at].role = Role::Voter;
         }
-        self.mark_retired(&mut candidates);
+        // Members that a quorum removed are retired, so that they do not rejoin. `--source` is exempt.
+        for (at, candidate) in candidates.iter_mut().enumerate() {
+            candidate.is_retired =
+                self.requested_source != Some(at) && self.is_retired(&self.members[at]);
+            if candidate.is_retired && candidate.role == Role::Voter {
+                let problem = "it was removed from the cluster, so it is not joined again";
+                candidate.problems.push(problem.to_owned());
+            }
+        }
 
         let may_have_files = |it: &MemberFacts<'_>| it.has_files || !it.presence.is_reached();
         let mut left_behind = suspects.left_behind.iter().map(|at| &self.members[*at]);
@@ -231,10 +243,7 @@ impl Survey<'_> {
             snapshot: self.snapshot.as_ref().map(|snapshot| snapshot.state),
             salvage: self.salvage.clone(),
             requested_source: self.requested_source,
-            may_overwrite: false,
-            is_from_other_cluster: false,
-            v2_stores: Vec::new(),
-            items: Vec::new(),
+            ..Evidence::default()
         }
     }
 
@@ -259,27 +268,6 @@ impl Survey<'_> {
             .or_else(|| if_any(Uncertainty::VotedWithoutData, &suspects.wiped_voters))
             .or_else(|| if_any(Uncertainty::NoFsync, &without_fsync))
             .or_else(|| unverified(uncompared))
-    }
-
-    /// Returns the `Same` members whose WAL has forked from the reference's: the two WALs end in different
-    /// terms, and the WAL with the older term may hold writes that the newer WAL lacks.
-    fn diverged_at_newer_term(&self, lineages: &Lineages) -> Vec<usize> {
-        let is_superseded = |member: &MemberFacts<'_>, by: &MemberFacts<'_>| {
-            let term = |member: &MemberFacts<'_>| member.wal().map(|log| log.end().term);
-            term(member) < term(by) && member.has_writes_outside(by.wal())
-        };
-        self.member_indexes_where(|at, member| {
-            let reference = lineages.reference.map(|at| &self.members[at]);
-            lineages.by_member[at] == Lineage::Same
-                && reference.is_some_and(|r| is_superseded(member, r) || is_superseded(r, member))
-        })
-    }
-
-    /// Whether a member's node was reached, but its files could not be compared with the reference's. Such a
-    /// member may have voted after being wiped.
-    fn has_reached_unverified_member(&self, lineages: &[Lineage]) -> bool {
-        let mut members = self.members.iter().zip(lineages);
-        members.any(|(m, lineage)| m.presence.is_reached() && *lineage == Lineage::Unverified)
     }
 
     /// The members that may have helped to elect a leader after their data was wiped.

@@ -114,10 +114,8 @@ impl Survey<'_> {
 
     /// The pairs of members that cannot be called intact until every record of their databases was compared.
     pub fn uncompared_pairs(&self) -> Vec<[usize; 2]> {
-        let (members, mut pairs) = (
-            self.members_to_compare(&self.evidence().candidates),
-            Vec::new(),
-        );
+        let members = self.members_to_compare(&self.evidence().candidates);
+        let mut pairs = Vec::new();
         for &b in &members {
             for &a in members.iter().filter(|a| **a < b) {
                 if let Comparison::NotCompared(_) = self.compare_records(a, b) {

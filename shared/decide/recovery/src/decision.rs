@@ -253,6 +253,10 @@ impl Evidence {
             return Loss::AtLeast { revisions };
         }
         let ahead = self.members_ahead_of(source);
+        // The replayed log has every write, so the store of its member stands for those that were not read.
+        let newest = source.log.and_then(|at| self.v2_stores.get(at));
+        let may_lose_v2_keys =
+            self.v2_keys().is_some() || matches!(newest, Some(Comparison::NotCompared(_)));
         let reason = if let Some(uncertainty) = &self.uncertainty {
             uncertainty.clone()
         } else if !self.covers_every_quorum(has_complete_log) {
@@ -269,7 +273,7 @@ impl Evidence {
             Uncertainty::DatabasesDisagree
         } else if let Some(uncertainty) = self.uncertainty_of_replay(source) {
             uncertainty
-        } else if self.may_lose_v2_keys(source) {
+        } else if may_lose_v2_keys {
             Uncertainty::V2Store
         } else {
             return Loss::None;
@@ -284,12 +288,6 @@ impl Evidence {
             Comparison::Agrees | Comparison::NotCompared(_) => None,
         });
         counts.max()
-    }
-
-    /// The replayed log has every write, so the store of its member stands for those that were not read.
-    fn may_lose_v2_keys(&self, source: Source) -> bool {
-        let newest = source.log.and_then(|at| self.v2_stores.get(at));
-        self.v2_keys().is_some() || matches!(newest, Some(Comparison::NotCompared(_)))
     }
 
     /// Why the replay of a complete WAL may still miss a write.

@@ -100,7 +100,13 @@ impl MemberFacts<'_> {
     fn compare(&self, other: &Self) -> Lineage {
         let by_log = match self.log.zip(other.log) {
             Some((a, b)) if a.cluster_id != b.cluster_id => Lineage::Different,
-            Some((a, b)) => compare_logs(a.history, b.history),
+            Some((a, b))
+                if contradicts(a.history, b.history) || contradicts(b.history, a.history) =>
+            {
+                Lineage::Different
+            }
+            Some((a, b)) if share_an_entry(a.history, b.history) => Lineage::Same,
+            Some(_) => Lineage::Unverified,
             None => Lineage::Unverified,
         };
         let databases = self.sound_database().zip(other.sound_database());
@@ -134,7 +140,11 @@ impl MemberFacts<'_> {
     pub(super) fn has_writes_outside(&self, other_wal: Option<&WalHistory>) -> bool {
         let pair = self.wal().zip(other_wal);
         if let Some((ours, other)) = pair.filter(|(ours, other)| share_their_past(ours, other)) {
-            return count_writes_outside(ours, other) > 0;
+            // Ignore the indexes before the first entry of `other`.
+            let mut comparable = ours.entries().filter(|(index, _)| *index > other.offset());
+            return comparable.any(|(index, entry)| {
+                entry.kind == EntryKind::Write && other.entry(index) != Some(entry)
+            });
         }
         let has_keys = |database: &AppliedState| database.revision > model::EMPTY_REVISION;
         self.wal().is_some_and(WalHistory::has_writes)
@@ -149,26 +159,6 @@ impl MemberFacts<'_> {
             .log
             .is_some_and(|log| log.has_full_history && log.ending.has_all_entries());
         self.has_files && self.sound_database().is_none() && !has_whole_log
-    }
-}
-
-/// Counts the writes in `ours` that `other` lacks. Ignores indexes before the first entry of `other`.
-fn count_writes_outside(ours: &WalHistory, other: &WalHistory) -> usize {
-    let comparable = ours.entries().filter(|(index, _)| *index > other.offset());
-    comparable
-        .filter(|(index, entry)| {
-            entry.kind == EntryKind::Write && other.entry(*index) != Some(*entry)
-        })
-        .count()
-}
-
-fn compare_logs(a: &WalHistory, b: &WalHistory) -> Lineage {
-    if contradicts(a, b) || contradicts(b, a) {
-        Lineage::Different
-    } else if share_an_entry(a, b) {
-        Lineage::Same
-    } else {
-        Lineage::Unverified
     }
 }
 

@@ -160,22 +160,18 @@ impl<'s> Membership<'s> {
                 // A pending removal keeps its entry, which only makes the checks stricter.
                 _ => {}
             }
-            self.is_settled &= self.is_finished(change, commit);
-        }
-    }
-
-    /// Whether `change` leaves no doubt about who forms a quorum. `commit` is the WALs' highest commit index.
-    fn is_finished(&self, change: &MemberChange, commit: Option<u64>) -> bool {
-        let is_applied = !self.is_pending(change);
-        match change.kind {
-            ChangeKind::Update => true,
-            ChangeKind::AddLearner => is_applied,
-            // The second voter joined a sole voter, which is in every quorum before and after the change.
-            ChangeKind::AddVoter if self.entries.len() <= 2 => {
-                is_applied || self.joined_sole_member(MemberId(change.member_id))
-            }
-            // Until a later raft index is committed, a quorum of the previous voters can still elect a leader.
-            _ => is_applied && commit.is_some_and(|commit| commit > change.position.index),
+            // A finished change leaves no doubt about who forms a quorum.
+            let is_applied = !self.is_pending(change);
+            self.is_settled &= match change.kind {
+                ChangeKind::Update => true,
+                ChangeKind::AddLearner => is_applied,
+                // The second voter joined a sole voter, which is in every quorum before and after the change.
+                ChangeKind::AddVoter if self.entries.len() <= 2 => {
+                    is_applied || self.joined_sole_member(MemberId(change.member_id))
+                }
+                // Until a later raft index is committed, a quorum of the previous voters can still elect a leader.
+                _ => is_applied && commit.is_some_and(|commit| commit > change.position.index),
+            };
         }
     }
 
@@ -317,18 +313,10 @@ impl<'s> Membership<'s> {
                 None => never_listed.push(position),
             }
         }
-        if !self.may_be_former_members(never_listed.len(), &changes) {
-            left_behind.extend(never_listed);
-        }
-        left_behind.sort_unstable();
-        left_behind
-    }
-
-    /// Whether `count` machines that appear in no member list or WAL may all be former members. etcd's
-    /// settings often still name such machines. Each removed id whose address is unknown may have belonged to
-    /// one of them. After an earlier recovery, any number of them may be former members. A revision of at
-    /// least `REVISION_BUMP` shows that there was such a recovery.
-    fn may_be_former_members(&self, count: usize, changes: &[&MemberChange]) -> bool {
+        // Machines that appear in no member list or WAL may be former members, which etcd's settings often
+        // still name. Each removed id whose address is unknown may have belonged to one of them. After an
+        // earlier recovery, any number of them may be former members. A revision of at least `REVISION_BUMP`
+        // shows that there was such a recovery.
         let is_recovered = self.database.map(|db| db.state.revision) >= Some(REVISION_BUMP);
         let removed_without_address = self.removed.iter().filter(|id| {
             let mut members = self.survey.members.iter();
@@ -336,6 +324,10 @@ impl<'s> Membership<'s> {
             !members.any(|member| member.wal_member_id() == Some(**id))
                 && !with_address.any(|change| change.member_id == id.0)
         });
-        is_recovered || count <= removed_without_address.count()
+        if !is_recovered && never_listed.len() > removed_without_address.count() {
+            left_behind.extend(never_listed);
+        }
+        left_behind.sort_unstable();
+        left_behind
     }
 }

@@ -26,7 +26,10 @@ impl Survey<'_> {
             .map(|entry| entry.id)
             .chain(logged_ids)
             .chain(node.wal_member_id());
-        let (removed_ids, other_ids): (Vec<_>, Vec<_>) = ids.partition(|id| self.was_removed(*id));
+        // A log or the databases must show that a quorum, not a forced start, removed the id.
+        let (removed_ids, other_ids): (Vec<_>, Vec<_>) = ids.partition(|id| {
+            self.logs_show_committed_removal(*id) || self.databases_show_removal_by_quorum(*id)
+        });
         // An id that comes only from `--initial-cluster` is no successor. A restore with an outdated list
         // creates one. So does a start with empty data, which has joined nothing until it hears from a
         // leader.
@@ -42,11 +45,6 @@ impl Survey<'_> {
             is_in_initial_cluster && !has_data && !has_started
         };
         !removed_ids.is_empty() && other_ids.iter().all(is_only_configured)
-    }
-
-    /// Whether a log or the databases show that a quorum, not a forced start, removed `id`.
-    fn was_removed(&self, id: MemberId) -> bool {
-        self.logs_show_committed_removal(id) || self.databases_show_removal_by_quorum(id)
     }
 
     fn logs_show_committed_removal(&self, id: MemberId) -> bool {

@@ -118,10 +118,8 @@ pub fn settings_patch(key: &ObjectKey, old: &Object, new: Option<&Object>) -> Op
         }
     }
     if is_account {
-        let (pull_secrets, automount) = (
-            Field("imagePullSecrets", 3),
-            Field("automountServiceAccountToken", 4),
-        );
+        let pull_secrets = Field("imagePullSecrets", 3);
+        let automount = Field("automountServiceAccountToken", 4);
         let names = |account: &Object| {
             let references = account.at(&[]).all(pull_secrets);
             Vec::from_iter(

@@ -123,10 +123,8 @@ impl Moments {
         // A bound that we have printed for a moment needs no estimate.
         let since = |it: &Moment| window.since.is_some() && it.window.since == window.since;
         let until = |it: &Moment| window.until.is_some() && it.window.until == window.until;
-        let (first, last) = (
-            moments.iter().position(since),
-            moments.iter().position(until),
-        );
+        let first = moments.iter().position(since);
+        let last = moments.iter().position(until);
         let estimated = Window {
             since: window.since.filter(|_| first.is_none()),
             until: window.until.filter(|_| last.is_none()),
@@ -164,7 +162,7 @@ impl Moments {
                 }
             }
         }
-        frequent.retain(|key| seen_in(&moments, key));
+        frequent.retain(|key| moments.iter().any(|it| it.members.contains_key(key)));
         Self {
             all: moments,
             is_divided: !cuts.is_empty(),
@@ -189,10 +187,6 @@ impl Moments {
         }
         Some(best)
     }
-}
-
-fn seen_in(moments: &[Moment], key: &ObjectKey) -> bool {
-    moments.iter().any(|it| it.members.contains_key(key))
 }
 
 /// Whether a controller or Helm deletes and creates such objects in its ordinary work.
@@ -261,10 +255,8 @@ impl Moment {
     /// Reduces a source to one instance of each name: the member, or else the one that was deleted closest to them.
     pub fn narrow(&self, all: Vec<Instance>) -> BTreeMap<ObjectKey, Instance> {
         let positions = || self.members.values().map(|it| all[*it].position());
-        let (first, last) = (
-            positions().min().unwrap_or(0),
-            positions().max().unwrap_or(0),
-        );
+        let first = positions().min().unwrap_or(0);
+        let last = positions().max().unwrap_or(0);
         let rank = |it: &Instance| {
             let position = it.position();
             // A namespace that went earlier was not theirs.

@@ -72,16 +72,6 @@ impl<'r> Versions<'r, '_> {
             .last()
     }
 
-    /// The index of the entry with which the deletion began, or 0 if the log begins later.
-    fn beginning(&self) -> Option<u64> {
-        match self.first_marked() {
-            Some(0) => Some(0),
-            Some(marked) => Some(self.life.versions[marked - 1].until),
-            None if self.life.end == End::Open => None,
-            None => Some(self.end()),
-        }
-    }
-
     fn end(&self) -> u64 {
         self.life.versions.last().map_or(0, |it| it.until)
     }
@@ -142,7 +132,14 @@ pub fn resolve<'r>(
                 floor,
                 decode,
             };
-            deleted.extend(versions.beginning().map(|began| (began, versions)));
+            // The index of the entry with which the deletion began, or 0 if the log begins later.
+            let began = match versions.first_marked() {
+                Some(0) => Some(0),
+                Some(marked) => Some(versions.life.versions[marked - 1].until),
+                None if versions.life.end == End::Open => None,
+                None => Some(versions.end()),
+            };
+            deleted.extend(began.map(|began| (began, versions)));
             let revisions = life.versions.iter().filter_map(|it| it.revision);
             floor = revisions.fold(floor, i64::max);
         }

@@ -275,7 +275,14 @@ impl AuthRequirements {
             AuthState::AtIndex(index) => index,
             AuthState::Outdated | AuthState::Lost => 0,
         };
-        let readable_until = last_readable_index(&inputs.logs, known_index);
+        // Find the index up to which the WALs continue without a gap.
+        let (mut readable_until, mut logs) = (known_index, Vec::from_iter(&inputs.logs));
+        logs.sort_by_key(|log| log.index_before_first);
+        for log in logs {
+            if log.index_before_first <= readable_until {
+                readable_until = readable_until.max(log.last_index());
+            }
+        }
         // The first WAL is the most advanced. Other WALs' entries beyond its end were discarded.
         let best_log_end = inputs.logs.first().map_or(0, Log::last_index);
         let logs = inputs.logs.iter();
@@ -293,13 +300,21 @@ impl AuthRequirements {
             Request::Auth { enables, .. } => enables.filter(|enables| !enables || is_lost),
             _ => None,
         });
+        // The highest revision at which a database has authentication on, from `off_at` onwards.
+        let copies = inputs.authoritative_databases().flat_map(|db| {
+            db.bucket_lists
+                .iter()
+                .filter(|list| list.trust > Trust::Unlinked && list.consistent_index >= off_at)
+                .map(|list| list.small_buckets(&db.bolt))
+        });
+        let enabled = copies.filter(SmallBuckets::is_auth_enabled);
         Self {
             newest_version: newest_version(inputs),
             newer_buckets,
             is_lost,
             is_uncertain,
             is_enabled_in_log: logged_setting == Some(true),
-            enabled_revision: highest_enabled_revision(inputs, off_at),
+            enabled_revision: enabled.map(|buckets| buckets.auth_revision()).max(),
             last_request_revision: sent_revisions.find(|revision| *revision > 0).unwrap_or(0),
             user_says_off: was_off,
         }
@@ -339,18 +354,6 @@ impl AuthRequirements {
     }
 }
 
-/// The highest revision at which a database has authentication on, from the raft index `from_index` onwards.
-fn highest_enabled_revision(inputs: &Inputs, from_index: u64) -> Option<u64> {
-    let copies = inputs.authoritative_databases().flat_map(|db| {
-        db.bucket_lists
-            .iter()
-            .filter(|list| list.trust > Trust::Unlinked && list.consistent_index >= from_index)
-            .map(|list| list.small_buckets(&db.bolt))
-    });
-    let enabled = copies.filter(SmallBuckets::is_auth_enabled);
-    enabled.map(|buckets| buckets.auth_revision()).max()
-}
-
 /// The highest consistent index among the databases with an intact meta page, and its small buckets.
 /// Returns `None` without a WAL, because only a WAL shows that no restore has reset a database's index.
 fn last_committed_buckets(inputs: &Inputs) -> Option<(u64, SmallBuckets)> {
@@ -363,18 +366,6 @@ fn last_committed_buckets(inputs: &Inputs) -> Option<(u64, SmallBuckets)> {
         newest_buckets(inputs, db).filter(|_| db.bucket_lists[0].trust >= Trust::PreviousMeta)
     });
     stored.max_by_key(|(index, _)| *index)
-}
-
-/// The index up to which the WALs continue from `index` without a gap.
-fn last_readable_index(logs: &[Log], mut index: u64) -> u64 {
-    let mut logs = Vec::from_iter(logs);
-    logs.sort_by_key(|log| log.index_before_first);
-    for log in logs {
-        if log.index_before_first <= index {
-            index = index.max(log.last_index());
-        }
-    }
-    index
 }
 
 /// Returns the highest version among each database's most trusted copies, and that database's path.

@@ -177,7 +177,13 @@ impl<'a> RecordSelector<'a> {
         let trusts_deletion = !self.inputs.is_complete || (guess.is_certain && !self.may_use_auth);
         let (kept, doubt) = match guess.outcome {
             Outcome::Put(put) if self.trusts_put(guess, put) => {
-                let record = BaseRecord::from_log(key, self.revision_of_put(key, guess, put), put);
+                // The put's revision is that of the key's damaged record, or else the lowest possible.
+                let anchors = &self.inputs.history.timeline.anchors;
+                let (exclusive_min, _) = revision_bounds(anchors, self.end, put.entry);
+                let lowest = guess.min_revision.max(exclusive_min + 1);
+                let main = *self.on_pages.damaged_revisions.get(&key).unwrap_or(&lowest);
+                let revision = main.clamp(1, self.inputs.revision);
+                let record = BaseRecord::from_log(key, revision, put);
                 return (Some(record), Some(ReviewReason::FromLog));
             }
             // The record appears to have been compacted, but the WAL shows it as the key's last write.
@@ -206,15 +212,6 @@ impl<'a> RecordSelector<'a> {
         let is_certain = guess.is_certain && !self.may_have_alarms && put.lease == LeaseId::NONE;
         !self.may_use_auth
             && (is_certain || (!self.inputs.is_complete && self.may_be_lost(put.entry)))
-    }
-
-    /// Estimates a logged put's revision: that of the key's damaged record, or else the lowest possible.
-    fn revision_of_put(&self, key: KeyId, guess: Guess, put: LoggedPut) -> i64 {
-        let anchors = &self.inputs.history.timeline.anchors;
-        let (exclusive_min, _) = revision_bounds(anchors, self.end, put.entry);
-        let lowest = guess.min_revision.max(exclusive_min + 1);
-        let main = *self.on_pages.damaged_revisions.get(&key).unwrap_or(&lowest);
-        main.clamp(1, self.inputs.revision)
     }
 
     /// Returns a record to use instead of `selected`, at the revision that a replayed transaction expects.

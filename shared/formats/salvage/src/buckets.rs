@@ -112,18 +112,16 @@ fn is_valid_record(bucket: &str, key: &[u8], value: &[u8]) -> bool {
                 || (key == b"authRevision" && value.len() == size_of::<u64>())
         }
         // The first protobuf field of a user or a role is its name, which must equal its key in the bucket.
-        "authRoles" | "authUsers" => first_field(value) == Some(key),
+        // The `KeyValue` parser is reused because its `key` is also field 1.
+        "authRoles" | "authUsers" => {
+            KeyValue::parse(value, value.len() as u64).is_some_and(|it| it.key == key)
+        }
         "lease" => Lease::decode(value).is_ok_and(|lease| lease.id.to_be_bytes() == key),
         "members" | "members_removed" => key.iter().all(u8::is_ascii_hexdigit),
         "meta" if key == b"term" => value.len() == size_of::<u64>(),
         // A key that is a revision shows that the bucket `key` has reused the page.
         _ => Revision::parse(key).is_none(),
     }
-}
-
-/// Returns protobuf field 1 as bytes. The `KeyValue` parser is reused because its `key` is also field 1.
-fn first_field(message: &[u8]) -> Option<&[u8]> {
-    Some(KeyValue::parse(message, message.len() as u64)?.key)
 }
 
 impl SmallBuckets {

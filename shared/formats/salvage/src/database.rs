@@ -17,7 +17,7 @@ use crate::keys::{ContentDigest, KeyId, KeyInterner};
 use crate::lineage::has_comparable_indexes;
 use crate::log::Log;
 use crate::overflow::Flaw;
-use crate::pages::{Pages, Record};
+use crate::pages::Pages;
 use crate::request::Request;
 use crate::roots::{RootVerifier, VerifiedTrees};
 
@@ -82,21 +82,19 @@ impl<'a> LogEvidence<'a> {
             compactions,
         }
     }
-
-    /// Returns the index of the first entry that puts this record's value, or 0.
-    fn first_put_index(&self, record: &Record) -> u64 {
-        match self.puts.get(&(record.key, record.content)) {
-            Some(index) if !record.revision.is_tombstone => *index,
-            _ => 0,
-        }
-    }
 }
 
 impl Database {
     /// Finds the file's real trees, ranks its bucket lists, and compares its raft indexes with the WALs.
     pub fn verify(&mut self, evidence: &LogEvidence<'_>, keys: &KeyInterner) {
         let records = self.pages.records.iter();
-        let put_indexes: Vec<_> = records.map(|r| evidence.first_put_index(r)).collect();
+        // The index of the first entry that puts each record's value, or 0.
+        let put_indexes: Vec<_> = records
+            .map(|r| match evidence.puts.get(&(r.key, r.content)) {
+                Some(index) if !r.revision.is_tombstone => *index,
+                _ => 0,
+            })
+            .collect();
         // A record that a WAL confirms is real, so any page inside its value is an imitation.
         let logged_records = (0..put_indexes.len()).filter(|position| put_indexes[*position] > 0);
         self.forget_pages(&self.pages_inside_values(logged_records));

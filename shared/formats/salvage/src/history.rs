@@ -99,7 +99,20 @@ impl<'a> History<'a> {
         history.compare_with_trees(others.chain([primary]));
         history.compare_with_log();
         if let Some(log) = log {
-            history.compare_with_other_logs(inputs, log);
+            // Entries outside `log` can contradict a value. They exist if damage split a WAL into parts, or if
+            // another member's WAL begins earlier.
+            let others = inputs.logs.iter().filter(|other| {
+                other.index_before_first < log.index_before_first
+                    || other.last_index() > log.last_index()
+            });
+            for other in others.take(MAX_OTHER_LOGS) {
+                let linked = anchor_records(inputs, RecordEvidence::Linked);
+                let timeline =
+                    Timeline::new(&other.entries, &inputs.keys, linked, std::iter::empty());
+                for found in &mut history.records {
+                    found.is_damaged |= timeline.contradicts(found.record);
+                }
+            }
         }
         let successors = history.compare_with_leaves(usable_dbs);
         history.mark_skipped_by_leaves(successors);
@@ -128,22 +141,6 @@ impl<'a> History<'a> {
                 && found.evidence == RecordEvidence::Linked
             {
                 found.evidence = RecordEvidence::Complete;
-            }
-        }
-    }
-
-    /// Sets `is_damaged` where entries outside `log` contradict a value. Such entries exist if damage split
-    /// a WAL into parts, or if another member's WAL begins earlier.
-    fn compare_with_other_logs(&mut self, inputs: &Inputs, log: &Log) {
-        let others = inputs.logs.iter().filter(|other| {
-            other.index_before_first < log.index_before_first
-                || other.last_index() > log.last_index()
-        });
-        for other in others.take(MAX_OTHER_LOGS) {
-            let linked = anchor_records(inputs, RecordEvidence::Linked);
-            let timeline = Timeline::new(&other.entries, &inputs.keys, linked, std::iter::empty());
-            for found in &mut self.records {
-                found.is_damaged |= timeline.contradicts(found.record);
             }
         }
     }

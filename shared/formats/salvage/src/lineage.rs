@@ -25,7 +25,12 @@ pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], log
         return true;
     };
     let applied_index = list.consistent_index;
-    let puts = indexes_of_unleased_puts(best_log);
+    // A leased put can fail or expire and leave no record, so only the others count.
+    let entries = best_log.indexed_entries().filter(|(_, entry)| {
+        let mut puts = entry.request.puts();
+        puts.any(|(_, content)| content.lease == LeaseId::NONE)
+    });
+    let puts = Vec::from_iter(entries.map(|(index, _)| index));
     let should_hold_logged_put = puts.first().is_some_and(|first| *first <= applied_index);
     let last_held_put_index = logged_at.iter().copied().fold(0, u64::max);
     let holds_logged_put = last_held_put_index > 0;
@@ -66,15 +71,6 @@ pub(crate) fn has_comparable_indexes(database: &Database, logged_at: &[u64], log
                 || (precedes_first_put && !best_log.is_restored)
         }
     }
-}
-
-/// Lists the entries that put without a lease. A leased put can fail or expire and leave no record.
-fn indexes_of_unleased_puts(log: &Log) -> Vec<u64> {
-    let entries = log.indexed_entries().filter(|(_, entry)| {
-        let mut puts = entry.request.puts();
-        puts.any(|(_, content)| content.lease == LeaseId::NONE)
-    });
-    entries.map(|(index, _)| index).collect()
 }
 
 /// Whether two WALs record different histories. They do if they differ where raft forbids it: within one

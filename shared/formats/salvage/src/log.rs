@@ -219,7 +219,18 @@ impl Reader<'_> {
     /// Returns the number of its writes, at least 1, for the caller's memory budget.
     fn add_entry(&mut self, entry: &FullEntry, segment: usize, offset: u64) -> usize {
         let checksum = entry.checksum();
-        self.save_force_removed_requests(entry, checksum);
+        // Keep the writes that `--force-new-cluster` removes. Nothing else overwrites an entry with another one
+        // of the same term.
+        let discarded = std::mem::take(&mut self.discarded);
+        if let Some((index, old)) = discarded.first()
+            && (*index, old.term) == (entry.index, entry.term)
+            && old.checksum != checksum
+        {
+            let removed = discarded
+                .into_iter()
+                .map(|(index, old)| (index, old.request));
+            self.force_removed = removed.filter(|(_, old)| old.changes_keys()).collect();
+        }
         // If the term changed across skipped records, those records may have overwritten any uncommitted entry.
         let has_term_changed = self.parts.last().map(Log::last_term) != Some(entry.term);
         if std::mem::take(&mut self.has_skipped_record) && has_term_changed {
@@ -258,21 +269,6 @@ impl Reader<'_> {
             part.entries.push(entry);
         }
         write_count
-    }
-
-    /// If `--force-new-cluster` wrote `entry`, moves the writes that it removes to `force_removed`.
-    /// Nothing else overwrites an entry with another one of the same term.
-    fn save_force_removed_requests(&mut self, entry: &FullEntry, checksum: u32) {
-        let discarded = std::mem::take(&mut self.discarded);
-        if let Some((index, old)) = discarded.first()
-            && (*index, old.term) == (entry.index, entry.term)
-            && old.checksum != checksum
-        {
-            let removed = discarded
-                .into_iter()
-                .map(|(index, old)| (index, old.request));
-            self.force_removed = removed.filter(|(_, old)| old.changes_keys()).collect();
-        }
     }
 
     fn truncate(&mut self, index: u64) {

@@ -47,16 +47,6 @@ pub(crate) fn highest_index(inputs: &Inputs) -> u64 {
         .fold(end, u64::max)
 }
 
-/// The indexes of the writes in `log` after `applied` that the cluster may have committed.
-fn writes_after(log: &Log, applied: u64, best_log: &Log) -> impl Iterator<Item = u64> {
-    log.indexed_entries().filter_map(move |(index, entry)| {
-        // A later leader has discarded the entries of an earlier term that its own WAL lacks.
-        let is_discarded =
-            index > best_log.last_index().max(log.commit) && entry.term < best_log.last_term();
-        (index > applied && entry.request.changes_keys() && !is_discarded).then_some(index)
-    })
-}
-
 impl Salvage {
     /// Returns a database that `db` calls sound, if older records outside its tree leave the result incomplete.
     /// Those are usually deleted keys. They look the same as the lost start of a tree, so the user has to choose.
@@ -141,7 +131,15 @@ impl Salvage {
                 reasons.insert(&log.directory, reason.to_owned());
             }
             let indexes = left_out.entry(&log.directory).or_default();
-            indexes.extend(writes_after(log, applied, best_log));
+            // Add the writes after `applied` that the cluster may have committed.
+            for (index, entry) in log.indexed_entries() {
+                // A later leader has discarded the entries of an earlier term that its own WAL lacks.
+                let is_discarded = index > best_log.last_index().max(log.commit)
+                    && entry.term < best_log.last_term();
+                if index > applied && entry.request.changes_keys() && !is_discarded {
+                    indexes.insert(index);
+                }
+            }
         }
         for (path, indexes) in left_out.iter().filter(|(_, indexes)| !indexes.is_empty()) {
             let writes = pluralize(indexes.len() as u64, "write");

@@ -36,12 +36,6 @@ pub(crate) fn matching_header(bytes: &[u8], page: u64) -> Option<PageHeader> {
         .filter(|header| header.id == page && header.kind() != PageKind::Unknown)
 }
 
-fn has_padding(bytes: &[u8]) -> bool {
-    bytes
-        .last_chunk::<MIN_PADDING>()
-        .is_some_and(|end| is_all_zeros(end))
-}
-
 /// Whether `value` ends with the two empty blocks of a tar file, or begins with a meta page.
 fn is_tar_or_snapshot(value: &[u8]) -> bool {
     const TAR_BLOCK_BYTES: usize = 512;
@@ -82,7 +76,10 @@ pub(crate) fn detect_flaw(
         };
         let page = first_page + (start / page_bytes) as u64;
         let has_header = matching_header(content, page).is_some();
-        let ends_like_leaf = has_padding(content) && (end == record.end || bytes[end] != 0);
+        let has_padding = content
+            .last_chunk::<MIN_PADDING>()
+            .is_some_and(|end| is_all_zeros(end));
+        let ends_like_leaf = has_padding && (end == record.end || bytes[end] != 0);
         if has_header || (begins_zero_run && zeros_end_at_boundary()) {
             Flaw::Likely
         } else if is_zeroed || ends_like_leaf || Fragment::find(bytes, start..end).is_some() {

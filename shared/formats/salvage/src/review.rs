@@ -99,9 +99,7 @@ impl Salvage {
             .map(|(key, why)| (self.inputs.keys.name(*key), why))
             .collect();
         doubts.sort_by_cached_key(|(key, _)| {
-            let resource = resource_of(key)
-                .map(|object| object.resource)
-                .unwrap_or_default();
+            let resource = resource_of(key).map_or_default(|object| object.resource);
             let rank = REVIEWED_FIRST.iter().position(|first| *first == resource);
             (rank.unwrap_or(REVIEWED_FIRST.len()), *key)
         });

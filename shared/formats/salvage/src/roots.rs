@@ -88,8 +88,19 @@ impl RootVerifier<'_> {
         let roots = self.candidate_roots(&mut evidence_by_page);
         let evidence = roots.iter().map(|(_, evidence)| *evidence);
         let total = evidence.fold(SubtreeEvidence::default(), SubtreeEvidence::add);
-        // Estimate the compact revision three times, in rising order. Start with what the lists record.
-        let stored_compaction = self.stored_compaction(&roots);
+        // Estimate the compact revision three times, in rising order. Start with the highest that a credible list
+        // records. A list is credible if a meta page leads to it. In a damaged file, so is a list that names a page
+        // in `roots`, provided that its compact revision is requested in a WAL or reached by the records below it.
+        let credible_lists = self.lists.iter().filter(|list| {
+            let is_requested = self.compactions.contains(&list.compact_revision);
+            let fits_a_root = roots.iter().any(|(page, evidence)| {
+                let is_reached = list.compact_revision <= evidence.highest_revision;
+                list.key_root == Some(*page) && (is_requested || is_reached)
+            });
+            list.trust >= Trust::PreviousMeta || (!self.is_sound && fits_a_root)
+        });
+        let revisions = credible_lists.map(|list| list.compact_revision);
+        let stored_compaction = revisions.fold(0, i64::max);
         // A revision that a leaf skips was compacted too. This becomes `VerifiedTrees::compact_revision`.
         let proven_compaction = stored_compaction.max(total.highest_skipped);
         // Judge the trees by the highest estimate, which includes logged compactions that may have been
@@ -141,7 +152,21 @@ impl RootVerifier<'_> {
         };
         // The other trees can still add records.
         for (tree, _) in trees {
-            self.mark_linked_records(&mut verified, &tree, compaction);
+            // Every record of the best tree is linked. Of any other tree, only those are that can fill the best
+            // tree's gaps. `highest_revision` rises for as long as the tree has a record of the next revision.
+            let (records, best) = (&self.pages.records, &verified.tree);
+            let (is_best, best_intact_until) =
+                (tree.top_page == best.top_page, best.intact_until());
+            for position in tree.records() {
+                let revision = records[position].revision;
+                // No record above the compact revision was ever removed, so every version of the tree is
+                // right about it. Before `best_intact_until`, the best tree has no gap to fill.
+                verified.is_linked[position] |=
+                    is_best || (revision.main > compaction && revision >= best_intact_until);
+                if revision.main == verified.highest_revision + 1 {
+                    verified.highest_revision += 1;
+                }
+            }
             if tree.top_page != verified.tree.top_page {
                 self.mark_ambiguous_keys(&mut verified, &tree, compaction);
             }
@@ -179,24 +204,6 @@ impl RootVerifier<'_> {
                 false => listed.min(stored_compaction),
             };
             last.until = Revision::first_of(last.until.main.max(compacted_until) + 1);
-        }
-    }
-
-    /// Sets `is_linked` for all records of the best tree. For any other `tree`, sets it only for the records
-    /// that can fill the best tree's gaps. Also raises `highest_revision` for as long as `tree` has a record
-    /// of the next revision.
-    fn mark_linked_records(&self, verified: &mut VerifiedTrees, tree: &Tree, compaction: i64) {
-        let (records, best) = (&self.pages.records, &verified.tree);
-        let (is_best, best_intact_until) = (tree.top_page == best.top_page, best.intact_until());
-        for position in tree.records() {
-            let revision = records[position].revision;
-            // No record above the compact revision was ever removed, so every version of the tree is
-            // right about it. Before `best_intact_until`, the best tree has no gap to fill.
-            verified.is_linked[position] |=
-                is_best || (revision.main > compaction && revision >= best_intact_until);
-            if revision.main == verified.highest_revision + 1 {
-                verified.highest_revision += 1;
-            }
         }
     }
 
@@ -327,22 +334,6 @@ impl RootVerifier<'_> {
         let is_logged = |record: usize| self.put_indexes[record] > 0;
         let is_deletion = |record: usize| self.pages.records[record].revision.is_tombstone;
         positions.clone().all(|r| is_logged(r) || is_deletion(r)) && positions.any(is_logged)
-    }
-
-    /// Returns the highest compact revision in a credible list. A list is credible if a meta page leads to
-    /// it. In a damaged file, so is a list that names a page in `roots`, provided that its compact revision
-    /// is requested in a WAL or reached by the records below that page.
-    fn stored_compaction(&self, roots: &[(u64, SubtreeEvidence)]) -> i64 {
-        let credible_lists = self.lists.iter().filter(|list| {
-            let is_requested = self.compactions.contains(&list.compact_revision);
-            let fits_a_root = roots.iter().any(|(page, evidence)| {
-                let is_reached = list.compact_revision <= evidence.highest_revision;
-                list.key_root == Some(*page) && (is_requested || is_reached)
-            });
-            list.trust >= Trust::PreviousMeta || (!self.is_sound && fits_a_root)
-        });
-        let revisions = credible_lists.map(|list| list.compact_revision);
-        revisions.fold(0, i64::max)
     }
 
     /// Returns the first revision of `tree`, or `None` if its top page may be an inner page. An outdated list

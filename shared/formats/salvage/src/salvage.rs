@@ -230,10 +230,8 @@ impl Salvage {
         let missing_revisions = (self.highest_revision() - max_result_revision).max(0);
         let backup = self.plan.assumed_backup;
         let backup = backup.map(|position| &self.inputs.databases[position].path);
-        let (doubts, base_records) = (
-            self.plan.keys.doubts.values(),
-            self.plan.keys.records.iter(),
-        );
+        let doubts = self.plan.keys.doubts.values();
+        let base_records = self.plan.keys.records.iter();
         let stores = &self.inputs.v2_stores;
         let may_have_v2_api = self.cluster_version() < Some(FIRST_VERSION_WITHOUT_V2_API);
         Summary {

@@ -19,12 +19,11 @@ use etcd_files::{Alarm, BOOTSTRAP_TERM, CheckPhase, Progress};
 use prost::Message;
 
 use crate::ProgressCallback;
-use crate::base_keys::{BaseRecord, Origin};
+use crate::base_keys::Origin;
 use crate::bolt::{BoltFile, BoltWriter, BucketRecords, BucketWriter};
 use crate::buckets::{AUTH_BUCKETS, FINISHED_COMPACTION, Lease, SCHEDULED_COMPACTION};
 use crate::error::SalvageError;
 use crate::finish::required_bucket;
-use crate::log::Entry;
 use crate::past_reads::encode_failing_reads;
 use crate::request::{Request, put_value};
 use crate::salvage::Salvage;
@@ -200,31 +199,22 @@ impl Salvage {
                     progress(Progress::Bytes(bytes.into()));
                 }
                 Origin::Log { entry, write } => {
-                    bucket.put(&key, &self.record_from_log(base_record, entry, write)?)?;
+                    // Rebuild the record from the put in the WAL. A put has no version, so the key looks new.
+                    let log = self.plan.log_position.map(|log| &self.inputs.logs[log]);
+                    let entry = log.map(|log| log.load(&log.entries[entry])).transpose()?;
+                    let record = NewRecord {
+                        key: self.inputs.keys.name(base_record.key).to_vec(),
+                        create_revision: base_record.revision.main,
+                        mod_revision: base_record.revision.main,
+                        version: 1,
+                        value: entry.and_then(|e| put_value(&e, write)).unwrap_or_default(),
+                        lease: base_record.lease.0,
+                    };
+                    bucket.put(&key, &record.encode_to_vec())?;
                 }
             }
         }
         Ok(())
-    }
-
-    /// Rebuilds a record from the put at these WAL positions. A put has no version, so the key looks new.
-    fn record_from_log(
-        &self,
-        base_record: &BaseRecord,
-        entry: usize,
-        write: usize,
-    ) -> io::Result<Vec<u8>> {
-        let log = self.plan.log_position.map(|log| &self.inputs.logs[log]);
-        let entry = log.map(|log| log.load(&log.entries[entry])).transpose()?;
-        let record = NewRecord {
-            key: self.inputs.keys.name(base_record.key).to_vec(),
-            create_revision: base_record.revision.main,
-            mod_revision: base_record.revision.main,
-            version: 1,
-            value: entry.and_then(|e| put_value(&e, write)).unwrap_or_default(),
-            lease: base_record.lease.0,
-        };
-        Ok(record.encode_to_vec())
     }
 
     /// Passes each request to replay to `visit`. A request that read a compacted revision failed in the
@@ -235,7 +225,13 @@ impl Salvage {
         };
         // Track the cluster's compact revision at each entry. A compaction beyond the highest revision
         // that the cluster can have had by then is ignored, because etcd rejected it.
-        let mut compact_revision = self.compact_revision_before(entries);
+        // The replay normally starts at the base's compact revision. If one of the entries requests that
+        // compaction, it starts at 0, because the compaction must not affect the reads before that entry.
+        let stored = self.plan.compact_revision;
+        let mut requests = entries.iter().map(|entry| &entry.request);
+        let is_requested =
+            requests.any(|it| matches!(it, Request::Compact { revision } if *revision == stored));
+        let mut compact_revision = if is_requested { 0 } else { stored };
         let mut max_revision = self.plan.revision;
         for (index, entry) in log.indexed_entries() {
             if let Request::Compact { revision } = entry.request
@@ -254,17 +250,6 @@ impl Salvage {
             visit([request, failing_reads.unwrap_or_default()].concat())?;
         }
         Ok(())
-    }
-
-    /// Returns the compact revision at the start of the replay, which is normally the base's. Returns 0 if
-    /// one of the replayed `entries` requests that compaction, because it must not affect the reads before
-    /// that entry.
-    fn compact_revision_before(&self, entries: &[Entry]) -> i64 {
-        let stored = self.plan.compact_revision;
-        let mut requests = entries.iter().map(|entry| &entry.request);
-        let is_requested =
-            requests.any(|it| matches!(it, Request::Compact { revision } if *revision == stored));
-        if is_requested { 0 } else { stored }
     }
 
     /// Writes a WAL that adds one member and commits the replayed requests. Returns its last index.

@@ -49,7 +49,6 @@ pub struct Summary {
     #[serde(default)]
     pub possibly_deleted_keys: u64,
     /// The keys that neither the log nor a second file confirms. `None` in a record that predates this count.
-    #[serde(default)]
     pub keys_without_second_copy: Option<u64>,
     /// The backups with a lower revision, of which nothing shows that they are older than the result.
     #[serde(default)]
@@ -113,9 +112,12 @@ impl Summary {
             .chain(&mut self.unordered_backups)
     }
 
-    /// Compares the keys with their second copies. Those that differ are among the keys to review.
-    fn compare_with_second_copies(&self) -> Comparison {
-        match self.keys_without_second_copy {
+    /// Describes how complete the result is and what follows from that, in full sentences.
+    pub fn claims(&self) -> Vec<String> {
+        let (revision, writes) = (self.revision, pluralize(self.replayed_writes, "write"));
+        let at_risk = "Keys may be missing or outdated, and deleted objects may return.";
+        // Keys that differ from their second copies are among the keys to review.
+        let copies = match self.keys_without_second_copy {
             Some(0) if self.keys_to_review == 0 => Comparison::Agrees,
             Some(0) => Comparison::Differs(()),
             Some(count) => Comparison::not_compared(format!(
@@ -124,14 +126,7 @@ impl Summary {
                 pluralize(count, "key")
             )),
             None => Comparison::not_compared("the keys without a second copy were not counted"),
-        }
-    }
-
-    /// Describes how complete the result is and what follows from that, in full sentences.
-    pub fn claims(&self) -> Vec<String> {
-        let (revision, writes) = (self.revision, pluralize(self.replayed_writes, "write"));
-        let at_risk = "Keys may be missing or outdated, and deleted objects may return.";
-        let copies = self.compare_with_second_copies();
+        };
         let is_v2_store_empty = self.v2_keys == 0 && !self.is_v2_store_unread;
         let mut claims = vec![match self.case {
             SalvageCompleteness::Complete if self.loses_v3_data() => format!(

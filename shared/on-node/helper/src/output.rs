@@ -50,7 +50,6 @@ pub struct Stat {
     #[serde(default)]
     pub modified_seconds: i64,
     /// Whether the path is a mount point, or `None` before Linux 5.8.
-    #[serde(default)]
     pub mount_point: Option<bool>,
 }
 

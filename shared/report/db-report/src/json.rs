@@ -24,10 +24,6 @@ struct JsonReport<'a> {
 }
 
 /// The report as JSON, fields in a fixed order.
-pub fn render_json(report: &FilesReport) -> String {
-    render_backup_json(report, None)
-}
-
 pub fn render_backup_json(report: &FilesReport, backup: Option<&BackupFacts<'_>>) -> String {
     let document = JsonReport {
         backup,

@@ -23,7 +23,7 @@ pub use etcd_files::{
     read_v2_content, wal_identity,
 };
 pub use exit::exit_code;
-pub use json::{render_backup_json, render_json};
+pub use json::render_backup_json;
 pub use next::next_steps;
 pub use progress::progress_callback;
 pub use text::{Detail, render, render_backup};

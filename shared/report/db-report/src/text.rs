@@ -7,8 +7,8 @@ use std::fmt::Write as _;
 use base::human::{human_bytes, pluralize};
 use cli::output::Style;
 use etcd_files::{
-    DbReport, DbState, Fault, FileFault, FilesReport, HashOutcome, KeyContent, LostData, MetaPage,
-    PrefixUse, RaftSnapshot, Severity, Verdict, WalReport,
+    DbReport, DbState, Fault, FileFault, FilesReport, HashOutcome, KeyContent, LostData, PrefixUse,
+    Severity, Verdict, WalReport,
 };
 
 use super::next::next_steps;
@@ -55,7 +55,19 @@ pub fn render_backup(
             && database.faults.is_empty()
             && database.verdict == Verdict::Sound;
         match &database.state {
-            Some(state) if is_brief => render_summary(&mut out, state),
+            Some(state) if is_brief => {
+                out.heading("database");
+                if let Some(content) = &state.content {
+                    out.line(&format!(
+                        "{} at revision {}, {}",
+                        pluralize(content.live_keys, "key"),
+                        content.current_revision,
+                        bytes(state.sizes.db_bytes)
+                    ));
+                }
+                render_identity(&mut out, &state.identity);
+                out.line("the sha256 checksum matches, and this file can be restored; `-o wide` shows its pages and hashes");
+            }
             _ => render_database(&mut out, database),
         }
     }
@@ -63,7 +75,16 @@ pub fn render_backup(
         render_wal(&mut out, wal);
     }
     if !report.raft_snapshots.is_empty() {
-        render_raft_snapshots(&mut out, &report.raft_snapshots);
+        out.heading("raft snapshots");
+        for snapshot in &report.raft_snapshots {
+            match (&snapshot.fault, snapshot.index) {
+                (Some(fault), _) => render_file_fault(&mut out, fault),
+                (None, Some(index)) => {
+                    out.line(&format!("{}: sound, entry {index}", snapshot.name))
+                }
+                (None, None) => {}
+            }
+        }
     }
     if !report.faults.is_empty() {
         out.heading("consistency between files");
@@ -75,7 +96,12 @@ pub fn render_backup(
     if !steps.is_empty() {
         out.heading("next steps");
         for step in &steps {
-            let (text, command) = split_command(step);
+            // A command that ends a step is printed on its own line.
+            let unclosed = step.strip_suffix('`');
+            let (text, command) = match unclosed.and_then(|step| step.rsplit_once(" `")) {
+                Some((text, command)) if text.ends_with(':') => (text, Some(command)),
+                _ => (step.as_str(), None),
+            };
             out.line(&format!("- {text}"));
             if let Some(command) = command {
                 out.spans(3, &[(None, command)]);
@@ -83,29 +109,6 @@ pub fn render_backup(
         }
     }
     out.0
-}
-
-/// Splits off the command that ends a step, so that it can be printed on its own line.
-fn split_command(step: &str) -> (&str, Option<&str>) {
-    let unclosed = step.strip_suffix('`');
-    match unclosed.and_then(|step| step.rsplit_once(" `")) {
-        Some((text, command)) if text.ends_with(':') => (text, Some(command)),
-        _ => (step, None),
-    }
-}
-
-fn render_summary(out: &mut Output, state: &DbState) {
-    out.heading("database");
-    if let Some(content) = &state.content {
-        out.line(&format!(
-            "{} at revision {}, {}",
-            pluralize(content.live_keys, "key"),
-            content.current_revision,
-            bytes(state.sizes.db_bytes)
-        ));
-    }
-    render_identity(out, &state.identity);
-    out.line("the sha256 checksum matches, and this file can be restored; `-o wide` shows its pages and hashes");
 }
 
 fn render_database(out: &mut Output, database: &DbReport) {
@@ -123,7 +126,12 @@ fn render_database(out: &mut Output, database: &DbReport) {
         out.line(&format!("the sha256 checksum {result} ({stored})"));
     }
     for meta in &database.meta_pages {
-        out.line(&describe_meta_page(meta));
+        let state = match (meta.txid, meta.fault) {
+            (Some(txid), _) => format!("sound, transaction {txid}"),
+            (None, Some(fault)) => format!("not valid ({fault})"),
+            (None, None) => "not read".to_owned(),
+        };
+        out.line(&format!("meta page {}: {state}", meta.page));
     }
     if let Some(state) = &database.state {
         render_state(out, state);
@@ -152,14 +160,6 @@ fn render_database(out: &mut Output, database: &DbReport) {
     }
 }
 
-fn describe_meta_page(meta: &MetaPage) -> String {
-    match (meta.txid, meta.fault) {
-        (Some(txid), _) => format!("meta page {}: sound, transaction {txid}", meta.page),
-        (None, Some(fault)) => format!("meta page {}: not valid ({fault})", meta.page),
-        (None, None) => format!("meta page {}: not read", meta.page),
-    }
-}
-
 fn render_state(out: &mut Output, state: &DbState) {
     let sizes = &state.sizes;
     out.line(&format!(
@@ -180,7 +180,7 @@ fn render_state(out: &mut Output, state: &DbState) {
     if let Some(index) = identity.consistent_index {
         let term = identity
             .term
-            .map_or_else(String::new, |term| format!(", term {term}"));
+            .map_or_default(|term| format!(", term {term}"));
         out.line(&format!("applied up to raft entry {index}{term}"));
     }
     render_identity(out, identity);
@@ -274,9 +274,7 @@ fn render_content(out: &mut Output, content: &KeyContent) {
 
 /// Writes a database fault: its position, its description and the messages that etcd gives for it.
 fn render_fault(out: &mut Output, fault: &Fault) {
-    let page = fault
-        .page
-        .map_or_else(String::new, |page| format!("page {page}, "));
+    let page = fault.page.map_or_default(|page| format!("page {page}, "));
     let position = match fault.has_offset() {
         true => format!(": {page}offset {}", fault.offset),
         false => ":".to_owned(),
@@ -398,17 +396,6 @@ fn render_wal(out: &mut Output, wal: &WalReport) {
     }
     for fault in &wal.faults {
         render_file_fault(out, fault);
-    }
-}
-
-fn render_raft_snapshots(out: &mut Output, snapshots: &[RaftSnapshot]) {
-    out.heading("raft snapshots");
-    for snapshot in snapshots {
-        match (&snapshot.fault, snapshot.index) {
-            (Some(fault), _) => render_file_fault(out, fault),
-            (None, Some(index)) => out.line(&format!("{}: sound, entry {index}", snapshot.name)),
-            (None, None) => {}
-        }
     }
 }
 

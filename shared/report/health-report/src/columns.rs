@@ -32,27 +32,23 @@ pub(crate) const WIDE_HEADERS: &[&str] = &[
 pub fn rows(assessment: &Assessment, wide: bool) -> Vec<Vec<String>> {
     let members = std::iter::zip(&assessment.observation.members, &assessment.members);
     let rows = members.map(|(observed, assessed)| {
-        let mut row = default_cells(observed, assessed);
+        let status = observed.status.value();
+        let unknown = || UNKNOWN.to_owned();
+        let mut row = vec![
+            observed.label.clone(),
+            status_word(observed, assessed),
+            role(observed),
+            status.map_or_else(unknown, |s| s.version.clone()),
+            status.map_or_else(unknown, |s| human_bytes(s.db_size_bytes)),
+            status.map_or_else(unknown, |s| s.raft_index.to_string()),
+            observed.endpoint.clone().unwrap_or_else(unknown),
+        ];
         if wide {
             row.extend(wide_cells(observed));
         }
         row
     });
     rows.collect()
-}
-
-fn default_cells(observed: &MemberObservation, assessed: &MemberAssessment) -> Vec<String> {
-    let status = observed.status.value();
-    let unknown = || UNKNOWN.to_owned();
-    vec![
-        observed.label.clone(),
-        status_word(observed, assessed),
-        role(observed),
-        status.map_or_else(unknown, |s| s.version.clone()),
-        status.map_or_else(unknown, |s| human_bytes(s.db_size_bytes)),
-        status.map_or_else(unknown, |s| s.raft_index.to_string()),
-        observed.endpoint.clone().unwrap_or_else(unknown),
-    ]
 }
 
 /// The status in a word or two, readable without colour.

@@ -26,21 +26,19 @@ pub fn render(assessment: &Assessment, options: ReportOptions) -> String {
         OutputFormat::Yaml => yaml(&to_json(assessment)),
         OutputFormat::ComponentStatus => component_status_table(assessment, !options.no_headers),
         OutputFormat::ComponentStatusJson => pretty_json(&component_status_list(assessment)),
-        OutputFormat::Name => member_names(assessment),
+        // Unresponsive addresses that match no listed member are left out.
+        OutputFormat::Name => {
+            let observation = &assessment.observation;
+            let has_list = observation.listed().next().is_some();
+            let members = observation.members.iter();
+            members
+                .filter(|member| !has_list || member.id().is_some() || member.process.is_some())
+                .map(|member| format!("member/{}\n", member.label))
+                .collect()
+        }
     }
 }
 
 pub fn yaml(value: &serde_json::Value) -> String {
     serde_saphyr::to_string(value).unwrap_or_default()
-}
-
-/// Lists the members for scripts, without unresponsive addresses that match no listed member.
-fn member_names(assessment: &Assessment) -> String {
-    let observation = &assessment.observation;
-    let has_list = observation.listed().next().is_some();
-    let members = observation.members.iter();
-    members
-        .filter(|member| !has_list || member.id().is_some() || member.process.is_some())
-        .map(|member| format!("member/{}\n", member.label))
-        .collect()
 }

@@ -9,7 +9,7 @@ use base::wrap::TextWidth;
 use cli::invocation::with_invoked_names;
 use cli::output::Style;
 use diagnosis::rules::Briefing;
-use planner::{PlanEntry, StepKind};
+use planner::StepKind;
 
 use crate::ReportOptions;
 use crate::plain::write_plain_commands;
@@ -28,7 +28,14 @@ pub fn render_steps(briefing: &Briefing, options: ReportOptions) -> String {
             true => (format!("Step {number} of {count}: "), 0),
             false => (format!("{number})"), number.to_string().len() + 2),
         };
-        for line in width.wrap(&action(step), indent) {
+        // Each condition gets a line of its own, because it is read separately.
+        let mut sentences = step.conditions.clone();
+        sentences.push(step.remedy.text.clone());
+        let mut action = with_invoked_names(&sentences.join("\n")).into_owned();
+        if !step.members.is_empty() {
+            action = format!("{}: {action}", step.members.join(", "));
+        }
+        for line in width.wrap(&action, indent) {
             let _ = writeln!(out, "{:indent$}{line}", std::mem::take(&mut prefix));
         }
         match options.plain {
@@ -63,21 +70,6 @@ pub fn render_steps(briefing: &Briefing, options: ReportOptions) -> String {
         let _ = writeln!(out, "{}", width.wrap(&text, 0).join("\n"));
     }
     out
-}
-
-/// The members, the conditions and the action, with a line for each sentence that is read separately.
-fn action(step: &PlanEntry) -> String {
-    let text = [
-        &step.conditions[..],
-        std::slice::from_ref(&step.remedy.text),
-    ]
-    .concat()
-    .join("\n");
-    let text = with_invoked_names(&text);
-    match step.members.is_empty() {
-        true => text.into_owned(),
-        false => format!("{}: {text}", step.members.join(", ")),
-    }
 }
 
 /// Renders the steps, and the `repair` command if the briefing has one.

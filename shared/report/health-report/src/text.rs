@@ -75,7 +75,12 @@ fn render(
     let text_width = TextWidth::new(options.columns);
     let mut out = String::new();
     if headers {
-        out += &headline(assessment.verdict, briefing, text_width);
+        // The verdict with the main causes, and below them the state of the members.
+        let headline = match &briefing.headline {
+            Some(causes) => format!("{causes}\n{}", briefing.state),
+            None => briefing.state.clone(),
+        };
+        out += &verdict_line(assessment.verdict, &headline, text_width);
         write_dim(&mut out, &access_summary(assessment), text_width);
         for note in notes(assessment) {
             write_dim(&mut out, &format!("note: {note}"), text_width);
@@ -162,18 +167,6 @@ pub(super) fn verdict_style(verdict: Verdict) -> Style {
         Verdict::Healthy => Style::Good,
         Verdict::Warning | Verdict::Unknown => Style::Warning,
         Verdict::Degraded | Verdict::QuorumLost => Style::Bad,
-    }
-}
-
-/// The verdict with the main causes, and below them the state of the members.
-fn headline(verdict: Verdict, briefing: &Briefing, text_width: TextWidth) -> String {
-    match &briefing.headline {
-        Some(causes) => verdict_line(
-            verdict,
-            &format!("{causes}\n{}", briefing.state),
-            text_width,
-        ),
-        None => verdict_line(verdict, &briefing.state, text_width),
     }
 }
 

@@ -56,21 +56,17 @@ fn with_flags(commands: &[String], flags: &[String]) -> Vec<String> {
 }
 
 impl Report {
-    /// `flags` with the context that was read, because the current one can change before a command is run.
-    fn flags_with_context(&self, flags: &[String]) -> Option<Vec<String>> {
-        let (context, mut flags) = (self.context.as_ref()?, flags.to_vec());
+    /// [`Conclusion::delete`] with those of the access flags that kubectl has. There are none if the context is unknown.
+    pub(crate) fn delete_commands(&self, conclusion: &Conclusion, flags: &[String]) -> Vec<String> {
+        let Some(context) = &self.context else {
+            return Vec::new();
+        };
+        // Name the context that was read, because the current one can change before a command is run.
+        let mut flags = flags.to_vec();
         if translate_flags(&flags, &[("--context", "--context")]).is_empty() {
             flags.push(format!("--context {}", quote(context)));
         }
-        Some(flags)
-    }
-
-    /// [`Conclusion::delete`] with those of the access flags that kubectl has. There are none if the context is unknown.
-    pub(crate) fn delete_commands(&self, conclusion: &Conclusion, flags: &[String]) -> Vec<String> {
-        match self.flags_with_context(flags) {
-            Some(flags) => with_flags(&conclusion.delete, &flags),
-            None => Vec::new(),
-        }
+        with_flags(&conclusion.delete, &flags)
     }
 
     /// Adds the user's access flags to all commands.

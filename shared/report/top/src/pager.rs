@@ -107,7 +107,11 @@ impl Pager {
         if !self.is_small_database {
             // Request as many keys as should fit in `limits.bytes`, but raise the limit gradually.
             let max_limit = self.limits.keys.min(page.limit * GROWTH_FACTOR);
-            next.limit = (self.limits.bytes / expected_bytes_per_key(keys)).clamp(1, max_limit);
+            let mean_bytes =
+                keys.iter().map(|(_, bytes)| *bytes).sum::<u64>() / keys.len().max(1) as u64;
+            let last_bytes = keys.last().map_or(0, |(_, bytes)| *bytes);
+            let bytes_per_key = last_bytes.max(mean_bytes).max(1);
+            next.limit = (self.limits.bytes / bytes_per_key).clamp(1, max_limit);
             // The sizes in one resource say nothing about the next.
             let is_one_resource = matches!(keys, [(first, _), ..] if first.starts_with(resource));
             if !is_one_resource || !next.start.starts_with(resource) {
@@ -151,12 +155,6 @@ impl Pager {
 
 fn nearer_end(a: RangeEnd, b: RangeEnd) -> RangeEnd {
     [a, b].into_iter().flatten().min()
-}
-
-fn expected_bytes_per_key(keys: &[(&[u8], u64)]) -> u64 {
-    let mean_bytes = keys.iter().map(|(_, bytes)| *bytes).sum::<u64>() / keys.len().max(1) as u64;
-    let last_bytes = keys.last().map_or(0, |(_, bytes)| *bytes);
-    last_bytes.max(mean_bytes).max(1)
 }
 
 /// Returns a range end about 16 times as far after `start` as `start` is after `earlier`.

@@ -9,7 +9,7 @@ use std::io::{self, BufWriter, Read, Write as _};
 use std::path::Path;
 
 use base::human::human_bytes;
-use cli::system::{DiskSpace, RESERVED_PERCENT, private_file};
+use cli::system::{DiskSpace, RESERVED_PERCENT, create_private_file};
 use flate2::read::DeflateDecoder;
 use rawzip::{CompressionMethod, FileReader, ZipArchive, ZipArchiveEntryWayfinder};
 
@@ -33,11 +33,7 @@ pub(crate) const MAX_ENTRIES: usize = 1000;
 /// See [`Problem`]. No file is left.
 pub fn unpack(archive: &Path, to: &Path) -> Result<bool, UnpackError> {
     let unpacked = unpack_with(archive, |packing| {
-        let mut file = private_file()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .open(to)?;
+        let mut file = create_private_file(to)?;
         extract(archive, packing, &mut file, to.parent().unwrap_or(to)).inspect_err(|_| {
             let _ = fs::remove_file(to);
         })

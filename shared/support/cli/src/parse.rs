@@ -36,7 +36,17 @@ pub fn parse<T: clap::Parser>(argv: Vec<OsString>, name: &str, help: &Help) -> R
         T::from_arg_matches(&matches)
     });
     parsed.map_err(|error| {
-        print_parse_error(&error);
+        // The help and the version go to stdout, and a usage error to stderr. clap quotes the argument that it
+        // rejects, which can be a URL with a password. A closed pipe is all that can go wrong here.
+        let _ = if error.use_stderr() {
+            let text = std::env::args_os()
+                .fold(error.render().ansi().to_string(), |text, argument| {
+                    base::url::hide_password_of(&argument.to_string_lossy(), &text)
+                });
+            anstream::stderr().write_all(text.as_bytes())
+        } else {
+            error.print()
+        };
         if error.use_stderr() { 2 } else { 0 }
     })
 }
@@ -99,20 +109,6 @@ fn corrected(command: &clap::Command, mut argv: Vec<OsString>) -> Vec<OsString> 
         index += 1;
     }
     argv
-}
-
-/// Prints the help or the version to stdout, or a usage error to stderr. clap quotes the argument that it
-/// rejects, which can be a URL with a password.
-fn print_parse_error(error: &clap::Error) {
-    // A closed pipe is all that can go wrong here.
-    let _ = if error.use_stderr() {
-        let text = std::env::args_os().fold(error.render().ansi().to_string(), |text, argument| {
-            base::url::hide_password_of(&argument.to_string_lossy(), &text)
-        });
-        anstream::stderr().write_all(text.as_bytes())
-    } else {
-        error.print()
-    };
 }
 
 #[cfg(test)]

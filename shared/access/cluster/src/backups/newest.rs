@@ -87,10 +87,8 @@ async fn log_reach(
         .map(|it| it.progress("dating the logs", None));
     let members = MemberRemains::read(settings, observation, &Search::Reach).await;
     let (files, remains) = members.searched.first()?;
-    let (log, usable) = (
-        remains.log?,
-        backup.filter(|it| it.has_these_members == Some(true)),
-    );
+    let log = remains.log?;
+    let usable = backup.filter(|it| it.has_these_members == Some(true));
     Some(LogReach {
         member: files.name.clone(),
         since: Timestamp::from_second(log.time?).ok()?,

@@ -92,10 +92,7 @@ pub async fn in_usual_places(
                 .map(|it| it.trim_end_matches('/').to_owned()),
         );
         // RKE2 and k3s may have another `data-dir`.
-        let data_dir = node
-            .installation
-            .map(|it| it.config.data_dir())
-            .unwrap_or_default();
+        let data_dir = node.installation.map_or_default(|it| it.config.data_dir());
         roots.extend(
             data_dir
                 .split_once("/server/db")

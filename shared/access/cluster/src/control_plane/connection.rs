@@ -24,8 +24,9 @@ pub async fn connect_from_node(
         .await
         .ok_or_else(|| format!("cannot read the credentials in {kubeconfig}"))?;
     let config = net::client_config(&tls).map_err(|error| error.to_string())?;
+    let (machine, overhead) = (Arc::clone(machine), Duration::ZERO);
     let dialer = Dialer::new(Arc::new(config), DIAL_TIMEOUT)
-        .with_tunnel(Arc::new(MachineStreams(Arc::clone(machine))));
+        .with_tunnel(Arc::new(MachineStreams { machine, overhead }));
     HttpConnection::open(&dialer, server)
         .await
         .map_err(|error| format!("its API server does not answer ({error})"))
@@ -58,13 +59,21 @@ async fn credentials(machine: &dyn Machine, kubeconfig: &str) -> Option<TlsMater
 }
 
 /// Opens connections from the node instead of the workstation.
-struct MachineStreams(Arc<dyn Machine>);
+pub(crate) struct MachineStreams {
+    pub machine: Arc<dyn Machine>,
+    /// The extra time that a connection through the node may take.
+    pub overhead: Duration,
+}
 
 #[async_trait]
 impl StreamFactory for MachineStreams {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
         let socket = Socket::Tcp(&endpoint.host, endpoint.port);
-        let stream = self.0.connect(socket).await;
+        let stream = self.machine.connect(socket).await;
         stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))
+    }
+
+    fn overhead(&self) -> Duration {
+        self.overhead
     }
 }

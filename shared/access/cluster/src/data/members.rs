@@ -24,7 +24,7 @@ const CATCH_UP_PAUSES: [Duration; 3] = [
 const SMALL_DATABASE_BYTES: i64 = 8 << 20;
 /// Each member's share of a link with 2 Mbit/s.
 const SLOWEST_BYTES_PER_SECOND: u64 = 128 << 10;
-const PAGE_LIMITS: PageLimits = PageLimits {
+pub(super) const PAGE_LIMITS: PageLimits = PageLimits {
     widening: 4,
     keys: 5000,
     bytes: 1 << 20,

@@ -12,8 +12,9 @@ use kube_objects::remains::Search;
 use model::Version;
 use model::releases::UNKNOWN;
 use model::{HashKv, Observation};
-use top::{PageLimits, Pager};
+use top::Pager;
 
+use super::members::PAGE_LIMITS;
 use super::remains::member_files;
 use super::{MemberRemains, StoredData};
 use crate::access::api::etcdctl::PodEtcdctl;
@@ -21,12 +22,6 @@ use crate::access::{Settings, open};
 use crate::control_plane::ApiServers;
 use crate::observe::{ObserveOptions, observe};
 use crate::top::{MemberReader, choose_member, is_compacted};
-
-const PAGE_LIMITS: PageLimits = PageLimits {
-    widening: 4,
-    keys: 5000,
-    bytes: 1 << 20,
-};
 
 pub struct RunningCluster {
     settings: Settings,

@@ -45,11 +45,9 @@ impl Examination<'_> {
         if self.gets_new_data() {
             return None;
         }
-        let (state, snap, log) = (
-            &data.state_directory,
-            directories.snap(),
-            &directories.log(),
-        );
+        let state = &data.state_directory;
+        let snap = directories.snap();
+        let log = &directories.log();
         let command = ["sh", "-c", FOREIGN_FILE, "sh", state, &snap, log];
         let output = machine.run(&command).await.ok();
         let Some(output) = output.filter(|output| output.code == Some(0)) else {

@@ -44,10 +44,8 @@ pub(super) fn fstab(text: &str) -> Vec<Entry> {
         let mut fields = text.split_whitespace();
         let source = unescape(fields.next().filter(|it| !it.starts_with('#'))?).replace('"', "");
         let point = unescape(fields.next()?);
-        let (kind, options) = (
-            fields.next()?.to_owned(),
-            fields.next().unwrap_or_default().to_owned(),
-        );
+        let kind = fields.next()?.to_owned();
+        let options = fields.next().unwrap_or_default().to_owned();
         let place = Place {
             path: "/etc/fstab".to_owned(),
             line,

@@ -151,10 +151,8 @@ async fn unusable_certificate(
     arguments: &[String],
     now: jiff::Timestamp,
 ) -> Option<Break> {
-    let (path, bootstrap) = (
-        flag(arguments, "--kubeconfig")?,
-        flag(arguments, "--bootstrap-kubeconfig")?,
-    );
+    let path = flag(arguments, "--kubeconfig")?;
+    let bootstrap = flag(arguments, "--bootstrap-kubeconfig")?;
     if machine.exists(bootstrap).await {
         return None;
     }

@@ -112,10 +112,8 @@ fn set(trial: &mut Trial, flag: &str, value: Option<&str>) {
         .rfind(|pair| pair.starts_with(&prefix))
         .is_some_and(|pair| *pair != prefix);
     trial.environment.retain(|pair| !pair.starts_with(&prefix));
-    let (mut words, mut had_flag) = (
-        std::mem::take(&mut trial.arguments).into_iter().peekable(),
-        false,
-    );
+    let mut words = std::mem::take(&mut trial.arguments).into_iter().peekable();
+    let mut had_flag = false;
     while let Some(word) = words.next() {
         match word
             .strip_prefix('-')

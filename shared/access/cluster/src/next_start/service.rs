@@ -51,7 +51,17 @@ impl Examination<'_> {
                     .await;
             }
         };
-        self.check_wrapper(machine, &unit, &service).await;
+        // A trial runs only etcd, so nothing shows that a changed script would get that far.
+        let started = unit.to_process_observation("").started_at;
+        for path in service.wrapper_files() {
+            let changed = machine.metadata(path).await.map(|file| file.changed());
+            if !changed.is_ok_and(|time| Some(time) <= started) {
+                let reason = format!(
+                    "{path:?} has changed since the last start, and a wrapper script cannot be tried"
+                );
+                self.skip(Part::Definition, reason);
+            }
+        }
         let user = match of_unit(machine, &unit).await {
             Lookup::Found(user) => user,
             Lookup::Missing(what) => {
@@ -117,20 +127,6 @@ impl Examination<'_> {
         }));
         self.check_mounts(machine, &directories).await;
         self.check_files(machine, &directories).await;
-    }
-
-    /// A trial runs only etcd, so nothing shows that a changed script would get that far.
-    async fn check_wrapper(&mut self, machine: &dyn Machine, unit: &Unit, service: &EtcdService) {
-        let started = unit.to_process_observation("").started_at;
-        for path in service.wrapper_files() {
-            let changed = machine.metadata(path).await.map(|file| file.changed());
-            if !changed.is_ok_and(|time| Some(time) <= started) {
-                let reason = format!(
-                    "{path:?} has changed since the last start, and a wrapper script cannot be tried"
-                );
-                self.skip(Part::Definition, reason);
-            }
-        }
     }
 
     /// Checks everything that systemd needs before it runs the program. Returns `None` if it cannot be asked.

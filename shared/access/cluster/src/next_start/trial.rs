@@ -48,7 +48,14 @@ impl Examination<'_> {
                 .next()
                 .and_then(|it| it.parse::<Version>().ok()),
             Ok(_) => None,
-            Err(error) => return self.report_unusable(&launch.program, &error),
+            // The kernel has refused to run the program, or the trial could not be prepared.
+            Err(error) => {
+                let message = format!("{:?} cannot be run: {error}", launch.program);
+                return match error.contains("Exec format error") {
+                    true => self.report([Break::new(StartFault::ProgramMissing, "node", message)]),
+                    false => self.skip(Part::Settings, message),
+                };
+            }
         };
         let Some(version) = version.filter(|it| it.minor_pair() >= (3, 4)) else {
             return self.skip(
@@ -117,15 +124,6 @@ impl Examination<'_> {
                 format!("etcd cannot open its log {output:?}: {error}"),
             );
             self.report([found.at(self.setting("log-outputs"))]);
-        }
-    }
-
-    /// The kernel has refused to run the program, or the trial could not be prepared.
-    fn report_unusable(&mut self, program: &str, error: &str) {
-        let message = format!("{program:?} cannot be run: {error}");
-        match error.contains("Exec format error") {
-            true => self.report([Break::new(StartFault::ProgramMissing, "node", message)]),
-            false => self.skip(Part::Settings, message),
         }
     }
 

@@ -91,8 +91,10 @@ pub(crate) fn assign(
     for answer in probes {
         // An endpoint without a response header was silent, and may only be a guess from flags. It
         // is kept if the user named it, or if there is no member list to report instead.
+        let port = common_client_port(&list.members);
+        let is_its_url = |member| has_address(&member_endpoints(member, port), &answer.endpoint);
         let is_named_but_unlisted =
-            has_address(user_endpoints, &answer.endpoint) && !is_listed(list, &answer.endpoint);
+            has_address(user_endpoints, &answer.endpoint) && !list.members.iter().any(is_its_url);
         if answer.header().is_some() || list.members.is_empty() || is_named_but_unlisted {
             let label = answer.endpoint.authority();
             members.push(MemberObservation {
@@ -102,13 +104,6 @@ pub(crate) fn assign(
         }
     }
     members
-}
-
-/// Whether this is a client URL of a listed member.
-fn is_listed(list: &ReferenceList, endpoint: &Endpoint) -> bool {
-    let port = common_client_port(&list.members);
-    let mut members = list.members.iter();
-    members.any(|member| has_address(&member_endpoints(member, port), endpoint))
 }
 
 /// Moves each member's answer out of `probes`, matching by id first and by address second. A
@@ -254,9 +249,7 @@ fn member_endpoints(member: &ListedMember, common_client_port: u16) -> Vec<Endpo
         {
             endpoint.host.clone_from(host);
         }
-        if !endpoints.contains(&endpoint) {
-            endpoints.push(endpoint);
-        }
+        base::list::add_new(&mut endpoints, [endpoint]);
     }
     if endpoints.is_empty()
         && let Some(peer) = peers.first()

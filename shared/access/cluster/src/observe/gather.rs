@@ -26,7 +26,7 @@ use super::assign::{PeerTls, assign, endpoints_by_member};
 use super::hash_revision::{LATEST, lowest_revisions, most_common, with_several_compactions};
 use super::http_listener::HttpListeners;
 use super::process_match::peer_endpoints;
-use super::recheck::{self, RecheckReason};
+use super::recheck;
 use super::reference_list::{self, ReferenceList};
 use super::{
     EndpointProbes, GrpcSummary, Prober, SampleCache, lost_history, named, neighbours, peer_traffic,
@@ -348,7 +348,13 @@ impl Collector {
 
     fn probe_members(&mut self, list: &[ListedMember]) {
         for (member, endpoints) in list.iter().zip(endpoints_by_member(list)) {
-            self.probe_member(member, endpoints);
+            // Probe one client endpoint, and the TLS handshake of each peer URL.
+            let mut addresses = endpoints.iter().map(Endpoint::authority);
+            let is_probed = addresses.any(|address| self.probed_addresses.contains(&address));
+            if !is_probed && let Some(first) = endpoints.into_iter().next() {
+                self.probe(first);
+            }
+            self.probe_peer_ports(member);
         }
     }
 
@@ -363,16 +369,6 @@ impl Collector {
         if list.source == model::ListSource::Files && self.processes.iter().any(is_listed) {
             self.probe_members(&list.members);
         }
-    }
-
-    /// Probes one client endpoint of a member, and the TLS handshake of each of its peer URLs.
-    fn probe_member(&mut self, member: &ListedMember, endpoints: Vec<Endpoint>) {
-        let mut addresses = endpoints.iter().map(Endpoint::authority);
-        let is_probed = addresses.any(|address| self.probed_addresses.contains(&address));
-        if !is_probed && let Some(first) = endpoints.into_iter().next() {
-            self.probe(first);
-        }
-        self.probe_peer_ports(member);
     }
 
     fn probe_peer_ports(&mut self, member: &ListedMember) {
@@ -457,24 +453,20 @@ impl Collector {
     async fn choose_member_list(&mut self, expected: &ExpectedCluster) -> ReferenceList {
         let mut list = reference_list::choose(&self.probes, &self.processes, &expected.members);
         if let Some(reason) = recheck::reason_for(&list, &self.probes) {
-            self.recheck(reason).await;
+            let result = recheck::run(&self.prober, &self.probes, reason).await;
+            self.notes.extend(result.note);
+            for answer in result.answers {
+                let mut probes = self.probes.iter_mut();
+                if let Some(old) = probes.find(|old| old.endpoint == answer.endpoint) {
+                    // Keep the earlier metrics, which `peer_traffic::measure` uses as its baseline.
+                    let metrics = std::mem::take(&mut old.metrics);
+                    *old = EndpointProbes { metrics, ..answer };
+                }
+            }
             list = reference_list::choose(&self.probes, &self.processes, &expected.members);
         }
         super::overwritten::correct(&mut list.members, &self.processes, &self.probes);
         list
-    }
-
-    async fn recheck(&mut self, reason: RecheckReason) {
-        let result = recheck::run(&self.prober, &self.probes, reason).await;
-        self.notes.extend(result.note);
-        for answer in result.answers {
-            let mut probes = self.probes.iter_mut();
-            if let Some(old) = probes.find(|old| old.endpoint == answer.endpoint) {
-                // Keep the earlier metrics, which `peer_traffic::measure` uses as its baseline.
-                let metrics = std::mem::take(&mut old.metrics);
-                *old = EndpointProbes { metrics, ..answer };
-            }
-        }
     }
 
     fn record_kubernetes(&mut self, result: Option<SourceResult<KubernetesObservation>>) {

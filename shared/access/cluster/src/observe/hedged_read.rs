@@ -54,24 +54,20 @@ where
             ProbeErrorKind::NoAnswer | ProbeErrorKind::NoLeader
         );
         if !is_transient || Instant::now() + RETRY_DELAY >= deadline {
-            return Err(with_total_timeout(total, error));
+            // Report the total timeout instead of the shorter one of the last read.
+            return Err(match error {
+                EtcdError::NoAnswer { endpoint, call, .. } => EtcdError::NoAnswer {
+                    endpoint,
+                    call,
+                    timeout: total,
+                },
+                other => other,
+            });
         }
         if in_flight.is_empty() {
             sleep(RETRY_DELAY).await;
             in_flight.push(send());
         }
-    }
-}
-
-/// Reports the total timeout instead of the shorter one of the last read.
-fn with_total_timeout(total: Duration, error: EtcdError) -> EtcdError {
-    match error {
-        EtcdError::NoAnswer { endpoint, call, .. } => EtcdError::NoAnswer {
-            endpoint,
-            call,
-            timeout: total,
-        },
-        other => other,
     }
 }
 

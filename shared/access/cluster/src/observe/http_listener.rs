@@ -9,14 +9,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
-use etcd_api::{Endpoint, EtcdError, Stream, StreamFactory};
-use machine::{Machine, Socket};
+use etcd_api::Endpoint;
 use model::{Distribution, MemberId, MemberObservation, MetricSample, Probe, ProbeErrorKind, Via};
 
 use super::Prober;
 use crate::access::DiscoveredNodes;
 use crate::access::api::etcdctl::RANCHER_METRICS_URL;
+use crate::control_plane::MachineStreams;
 
 const LOOPBACK_ONLY_REASON: &str =
     "etcd serves HTTP only on its node's loopback address, which `--ssh` can reach";
@@ -128,7 +127,9 @@ impl HttpListeners<'_> {
         }
         // Otherwise a loopback listener can only be reached from the member's node.
         let machine = self.nodes.machine(&member.process.as_ref()?.seen_on)?;
-        prober.dialer = prober.dialer.with_tunnel(Arc::new(NodeStreams(machine)));
+        let overhead = Duration::from_millis(500);
+        let streams = MachineStreams { machine, overhead };
+        prober.dialer = prober.dialer.with_tunnel(Arc::new(streams));
         Some((prober, listener.clone()))
     }
 }
@@ -136,21 +137,4 @@ impl HttpListeners<'_> {
 pub(super) fn is_sample_of_member(sample: &MetricSample, id: MemberId) -> bool {
     let id_series = format!("etcd_server_id{{server_id=\"{id}\"}}");
     sample.values.contains_key(&id_series)
-}
-
-/// Opens every connection from one node.
-struct NodeStreams(Arc<dyn Machine>);
-
-#[async_trait]
-impl StreamFactory for NodeStreams {
-    async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
-        let socket = Socket::Tcp(&endpoint.host, endpoint.port);
-        let stream = self.0.connect(socket).await;
-        stream.map_err(|error| EtcdError::from_io(&endpoint.to_string(), &error))
-    }
-
-    /// The extra time that a connection through the node may take.
-    fn overhead(&self) -> Duration {
-        Duration::from_millis(500)
-    }
 }

@@ -81,8 +81,7 @@ pub(super) async fn compare(observation: &mut Observation, nodes: &DiscoveredNod
             let limit = TIMEOUT
                 + nodes
                     .machine(&leader.seen_on)
-                    .map(|it| it.link().deadline(Duration::ZERO))
-                    .unwrap_or_default();
+                    .map_or_default(|it| it.link().deadline(Duration::ZERO));
             let found = tokio::time::timeout(limit, leader_has_entry(nodes, leader, entry));
             raft.is_in_leader_log = found.await.unwrap_or_default();
             raft.confirmed_by = (raft.is_in_leader_log == Some(true)).then_some(leadership);

@@ -86,7 +86,9 @@ fn find_process(
     if indexes.len() > 1 && by != MatchBy::PeerUrl {
         return None;
     }
-    let first_alive = indexes.iter().find(|&&index| unmatched[index].is_alive());
+    use ProcessState::{Paused, Restarting, Running};
+    let is_alive = |at: usize| matches!(unmatched[at].process.state, Running | Paused | Restarting);
+    let first_alive = indexes.iter().find(|&&index| is_alive(index));
     first_alive.or(indexes.first()).copied()
 }
 
@@ -131,11 +133,6 @@ impl UnmatchedProcess {
         *self
             .logged_member_id
             .get_or_init(|| logged_identity(&self.process)?.member_id?.parse().ok())
-    }
-
-    fn is_alive(&self) -> bool {
-        use ProcessState::{Paused, Restarting, Running};
-        matches!(self.process.state, Running | Paused | Restarting)
     }
 }
 

@@ -88,8 +88,20 @@ fn answers_conflict(voter_probes: &[&EndpointProbes]) -> bool {
 pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReason) -> Recheck {
     let answering = Vec::from_iter(probes.iter().filter(|result| result.header().is_some()));
     if reason == RecheckReason::NoLeader && !may_have_leader(prober, &answering).await {
+        // Refresh each status, to tell two cases apart. A slow cluster still has the same leader and raft term,
+        // whereas one without a quorum has lost its leader by now.
+        let repeated: FuturesUnordered<_> = answering
+            .iter()
+            .map(|probes| async move {
+                let mut probes = EndpointProbes::clone(probes);
+                if let Some(client) = probes.client.clone() {
+                    probes.status = timed(client.status()).await;
+                }
+                probes
+            })
+            .collect();
         return Recheck {
-            answers: with_new_status(&answering).await,
+            answers: repeated.collect().await,
             note: Some(format!(
                 "a majority responds, but no linearizable read succeeded in {} s of retries",
                 prober.call_timeout.as_secs_f64()
@@ -110,22 +122,6 @@ pub async fn run(prober: &Prober, probes: &[EndpointProbes], reason: RecheckReas
         answers,
         note: has_recovered.then(|| RECOVERED_NOTE.to_owned()),
     }
-}
-
-/// Refreshes the status in each result, to tell two cases apart. A slow cluster still has the same
-/// leader and raft term, whereas one without a quorum has lost its leader by now.
-async fn with_new_status(answering: &[&EndpointProbes]) -> Vec<EndpointProbes> {
-    let repeated: FuturesUnordered<_> = answering
-        .iter()
-        .map(|probes| async move {
-            let mut probes = EndpointProbes::clone(probes);
-            if let Some(client) = probes.client.clone() {
-                probes.status = timed(client.status()).await;
-            }
-            probes
-        })
-        .collect();
-    repeated.collect().await
 }
 
 /// Whether any member serves a linearizable read. Members that are probed by running etcdctl have no `client`

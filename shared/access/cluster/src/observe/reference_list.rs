@@ -86,8 +86,19 @@ pub fn choose(
             source: ListSource::Files,
         };
     }
-    let is_incomplete =
-        configured.members.len() > cached.len() && is_outnumbered(cached, processes);
+    // The cached list can omit as many processes with data as it has members. One that was cached after
+    // `--force-new-cluster` does, and the omitted members may still have their own quorum.
+    let is_omitted = |process: &&ProcessObservation| {
+        let urls = process.config.urls("initial-advertise-peer-urls");
+        let is_cached = cached.iter().any(|member| {
+            process.config.get("name") == Some(&member.name) || member.peer_urls == urls
+        });
+        let storage = process.host.as_ref().and_then(|it| it.storage.as_ref());
+        !is_cached
+            && (process.state == ProcessState::Running || storage.is_some_and(|it| !it.is_empty))
+    };
+    let is_outnumbered = processes.iter().filter(is_omitted).count() >= cached.len();
+    let is_incomplete = configured.members.len() > cached.len() && is_outnumbered;
     if cached.is_empty() || is_incomplete {
         return configured;
     }
@@ -119,26 +130,9 @@ fn with_name(
             .and_then(|it| it.get("name"))
             .or(entry.map(|it| it.name.as_str()));
         member.name = name.map_or_else(|| stored.id.to_string(), str::to_owned);
-        member.client_urls = config
-            .map(|it| it.urls("advertise-client-urls"))
-            .unwrap_or_default();
+        member.client_urls = config.map_or_default(|it| it.urls("advertise-client-urls"));
     }
     member
-}
-
-/// Whether the cached list omits as many processes with data as it has members. A list that was cached after
-/// `--force-new-cluster` does, and the omitted members may still have their own quorum.
-fn is_outnumbered(cached: &[ListedMember], processes: &[ProcessObservation]) -> bool {
-    let is_omitted = |process: &&ProcessObservation| {
-        let urls = process.config.urls("initial-advertise-peer-urls");
-        let is_cached = cached.iter().any(|member| {
-            process.config.get("name") == Some(&member.name) || member.peer_urls == urls
-        });
-        let storage = process.host.as_ref().and_then(|it| it.storage.as_ref());
-        !is_cached
-            && (process.state == ProcessState::Running || storage.is_some_and(|it| !it.is_empty))
-    };
-    processes.iter().filter(is_omitted).count() >= cached.len()
 }
 
 /// Whether cluster `new` was recovered from cluster `old`, whose members have since come back. Such clusters
@@ -247,8 +241,7 @@ fn from_configuration(processes: &[ProcessObservation]) -> ReferenceList {
         name: name.clone(),
         client_urls: process_named(name)
             .and_then(|p| p.config.get("advertise-client-urls"))
-            .map(|urls| urls.split(',').map(str::to_owned).collect())
-            .unwrap_or_default(),
+            .map_or_default(|urls| urls.split(',').map(str::to_owned).collect()),
         peer_urls: urls.get(name).cloned().unwrap_or_default(),
         is_learner: false,
     });

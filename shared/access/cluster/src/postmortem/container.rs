@@ -54,12 +54,7 @@ pub(crate) fn engine(
         host: Some(process.seen_on.clone()),
         ..EngineOptions::default()
     };
-    // DOCKER_HOST and DOCKER_CONTEXT must not select another engine.
-    let environment = Environment {
-        docker_host: None,
-        docker_context: None,
-        ..Environment::from_process()
-    };
+    let environment = Environment::without_engine_choice();
     by_context
         .into_iter()
         .chain([by_host])

@@ -147,14 +147,12 @@ async fn list_keys(
     on_progress: &dyn Fn(u64),
 ) -> Result<Vec<Key>, ShownError> {
     let mut compact_revision = member.compact_revision().await?;
-    let (mut keys, mut page) = (
-        Vec::new(),
-        Page {
-            start: vec![0],
-            end: None,
-            limit: 100,
-        },
-    );
+    let mut keys = Vec::new();
+    let mut page = Page {
+        start: vec![0],
+        end: None,
+        limit: 100,
+    };
     loop {
         let response = member.range(&page, /* keys_only_at */ Some(0)).await?;
         let old = match read_versions_at_compaction(member, &response.kvs, compact_revision).await {

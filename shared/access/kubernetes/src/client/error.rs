@@ -80,8 +80,18 @@ impl KubeError {
     pub(crate) fn from_request(server: &str, what: &str, error: &kube::Error) -> Self {
         let server = server.to_owned();
         let what = what.to_owned();
-        if let Some(error) = auth_error(error) {
-            let why = describe_auth_error(error);
+        // Any request can have an authentication error among its causes, as tokens expire.
+        let mut causes = std::iter::successors(Some(error as &dyn Error), |&error| error.source());
+        if let Some(error) = causes.find_map(|error| error.downcast_ref::<AuthError>()) {
+            // kube's own text has the plugin's command, variables and output, all of which can be secret.
+            let why = match error {
+                AuthError::AuthExecStart(why) => format!("{PLUGIN} cannot be started: {why}"),
+                AuthError::AuthExecRun { out, .. } => format!("{PLUGIN} {}", exit_reason(out)),
+                AuthError::AuthExecParse(_) | AuthError::ExecPluginFailed => {
+                    format!("{PLUGIN} returned no credentials")
+                }
+                other => other.to_string(),
+            };
             return Self::NoCredentials { server, why };
         }
         match error {
@@ -98,12 +108,22 @@ impl KubeError {
             },
             // kube does not expose the response body of a refused exec or port-forward.
             kube::Error::UpgradeConnection(UpgradeConnectionError::ProtocolSwitch(status)) => {
+                let code = status.as_u16();
+                let message = match code {
+                    401 => "not logged in",
+                    403 => "permission denied",
+                    404 => "there is no such pod",
+                    400 => "the container is not running or does not exist",
+                    500 => "the kubelet rejected the request or is not responding",
+                    502..=504 => "the node's kubelet is unreachable",
+                    _ => "refused",
+                };
                 Self::Answered {
                     server,
                     what,
-                    code: status.as_u16(),
+                    code,
                     reason: status.canonical_reason().unwrap_or_default().to_owned(),
-                    message: describe_refused_upgrade(status.as_u16()).to_owned(),
+                    message: message.to_owned(),
                 }
             }
             // The proxy's URL may hold a password.
@@ -153,12 +173,6 @@ impl KubeError {
     }
 }
 
-/// Finds an authentication error among the causes. Any request can have one, as tokens expire.
-fn auth_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a AuthError> {
-    std::iter::successors(Some(error), |&error| error.source())
-        .find_map(|error| error.downcast_ref())
-}
-
 /// The term for an exec plugin in messages.
 pub(super) const PLUGIN: &str = "the credential plugin";
 
@@ -168,32 +182,6 @@ pub(super) fn exit_reason(output: &std::process::Output) -> String {
     let last = stderr.lines().rfind(|line| !line.trim().is_empty());
     let last = last.map(|line| format!(": {}", line.trim()));
     format!("failed with {}{}", output.status, last.unwrap_or_default())
-}
-
-/// Describes a login failure. kube's own text has the plugin's command, variables and output, all of
-/// which can be secret.
-fn describe_auth_error(error: &AuthError) -> String {
-    match error {
-        AuthError::AuthExecStart(why) => format!("{PLUGIN} cannot be started: {why}"),
-        AuthError::AuthExecRun { out, .. } => format!("{PLUGIN} {}", exit_reason(out)),
-        AuthError::AuthExecParse(_) | AuthError::ExecPluginFailed => {
-            format!("{PLUGIN} returned no credentials")
-        }
-        other => other.to_string(),
-    }
-}
-
-/// Explains the HTTP status of a refused exec or port-forward.
-fn describe_refused_upgrade(code: u16) -> &'static str {
-    match code {
-        401 => "not logged in",
-        403 => "permission denied",
-        404 => "there is no such pod",
-        400 => "the container is not running or does not exist",
-        500 => "the kubelet rejected the request or is not responding",
-        502..=504 => "the node's kubelet is unreachable",
-        _ => "refused",
-    }
 }
 
 /// Returns the innermost cause, which kube's outer messages only repeat.

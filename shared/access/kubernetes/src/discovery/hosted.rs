@@ -66,9 +66,7 @@ pub(crate) async fn etcd_stateful_sets(
     target: &KubeTarget,
     namespace: Option<&str>,
 ) -> Result<Vec<Value>, KubeError> {
-    let scope = namespace
-        .map(|it| format!("/namespaces/{it}"))
-        .unwrap_or_default();
+    let scope = namespace.map_or_default(|it| format!("/namespaces/{it}"));
     let list = get(target, &format!("/apis/apps/v1{scope}/statefulsets")).await?;
     let mut sets = list["items"].as_array().cloned().unwrap_or_default();
     sets.retain(|set| {

@@ -23,7 +23,9 @@ pub async fn etcd_node_names(options: &KubeOptions) -> Option<Vec<(String, Strin
         let address = host_addresses(node).into_iter().next().unwrap_or_default();
         Some((node.metadata.name.clone()?, address))
     };
-    let with_role: Vec<_> = list.items.iter().filter(|node| has_role(node)).collect();
+    let labels = ROLES.map(|role| format!("node-role.kubernetes.io/{role}"));
+    let has_role = |node: &&Node| labels.iter().any(|label| node_label(node, label).is_some());
+    let with_role: Vec<_> = list.items.iter().filter(has_role).collect();
     if with_role.is_empty() {
         return Some(list.items.iter().filter_map(to_entry).collect());
     }
@@ -38,9 +40,4 @@ impl KubeTarget {
         }
         Self::load(options).await.ok()
     }
-}
-
-fn has_role(node: &Node) -> bool {
-    let labels = ROLES.map(|role| format!("node-role.kubernetes.io/{role}"));
-    labels.iter().any(|label| node_label(node, label).is_some())
 }

@@ -242,10 +242,8 @@ async fn candidate_pods(
     if let Some(namespace) = namespace {
         let pods: Api<Pod> = Api::namespaced(target.client.clone(), namespace);
         let what = format!("the pods of namespace {namespace}");
-        return match pods.list(&ListParams::default()).await {
-            Ok(list) => Ok(list.items),
-            Err(error) => Err(target.request_error(&what, &error)),
-        };
+        let list = pods.list(&ListParams::default()).await;
+        return Ok(list.map_err(|it| target.request_error(&what, &it))?.items);
     }
     let requests = CONTROL_PLANE_SELECTORS
         .iter()

@@ -57,7 +57,12 @@ pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
         };
         deployment.distribution = deployment.distribution.or(default_distribution);
         if deployment.distribution.is_none() && source == "none" {
-            deployment.distribution = node_distribution(objects);
+            // The etcd of these distributions does not appear in the API at all.
+            if objects.any_version_contains("+k0s") {
+                deployment.distribution = Some(Distribution::K0s);
+            } else if objects.any_node_has_label("k8sd.io/role") {
+                deployment.distribution = Some(Distribution::Canonical);
+            }
         }
         return Some(Discovery {
             source,
@@ -66,15 +71,6 @@ pub fn discover(objects: &ApiObjects) -> Option<Discovery> {
         });
     }
     None
-}
-
-/// Recognises the distributions whose etcd does not appear in the API at all.
-fn node_distribution(objects: &ApiObjects) -> Option<Distribution> {
-    if objects.any_version_contains("+k0s") {
-        return Some(Distribution::K0s);
-    }
-    let is_canonical = objects.any_node_has_label("k8sd.io/role");
-    is_canonical.then_some(Distribution::Canonical)
 }
 
 /// Returns the nodes that have the etcd role, an etcd pod or an endpoint. If no node has the role,

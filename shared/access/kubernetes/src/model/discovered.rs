@@ -2,6 +2,7 @@
 
 //! Describes the etcd deployment that the discovery found.
 
+use base::list::add_new;
 use etcd_api::Endpoint;
 use model::Distribution;
 
@@ -64,14 +65,8 @@ impl EtcdDeployment {
         };
         let all = Vec::from_iter(pods.iter().flat_map(|p| p.endpoints(DEFAULT_CLIENT_PORT)));
         let has_others = !all.iter().all(is_service);
-        for endpoint in all {
-            if has_others && is_service(&endpoint) {
-                continue;
-            }
-            if !endpoints.contains(&endpoint) {
-                endpoints.push(endpoint);
-            }
-        }
+        let wanted = all.into_iter().filter(|it| !has_others || !is_service(it));
+        add_new(&mut endpoints, wanted);
         Self {
             pods,
             endpoints,

@@ -204,7 +204,15 @@ pub(crate) fn etcd_pod_with_container(
     );
     environment
         .retain(|name, value| command_line::is_resolved(value) && !name.contains("PASSWORD"));
-    add_default_peer_urls(&mut config);
+    // Without this flag, etcd advertises the pod's address, and accepts any name for it in `--initial-cluster`.
+    // That name then becomes the member's peer URL.
+    const FLAG: &str = "initial-advertise-peer-urls";
+    let entries = config.urls("initial-cluster");
+    let prefix = format!("{}=", config.name());
+    let own = Vec::from_iter(entries.iter().filter_map(|it| it.strip_prefix(&prefix)));
+    if config.get(FLAG).is_none() && !own.is_empty() {
+        config.defaults.insert(FLAG.to_owned(), own.join(","));
+    }
     let launcher = Launcher::of(container, &config);
     let status = pod.status.as_ref();
     let etcd_status = status
@@ -256,8 +264,7 @@ pub(crate) fn etcd_pod_with_container(
         environment,
         annotated_client_urls: annotations
             .and_then(|a| a.get(CLIENT_URLS_ANNOTATION))
-            .map(|urls| urls.split(',').map(|url| url.trim().to_owned()).collect())
-            .unwrap_or_default(),
+            .map_or_default(|urls| urls.split(',').map(|url| url.trim().to_owned()).collect()),
         namespace,
         name,
     };
@@ -265,20 +272,6 @@ pub(crate) fn etcd_pod_with_container(
         etcd.add_replica_facts(pod, etcd_status);
     }
     Some(etcd)
-}
-
-/// Without this flag, etcd advertises the pod's address, and accepts any name for it in `--initial-cluster`.
-/// That name then becomes the member's peer URL.
-fn add_default_peer_urls(config: &mut EtcdConfig) {
-    const FLAG: &str = "initial-advertise-peer-urls";
-    let (entries, prefix) = (
-        config.urls("initial-cluster"),
-        format!("{}=", config.name()),
-    );
-    let own = Vec::from_iter(entries.iter().filter_map(|it| it.strip_prefix(&prefix)));
-    if config.get(FLAG).is_none() && !own.is_empty() {
-        config.defaults.insert(FLAG.to_owned(), own.join(","));
-    }
 }
 
 /// Extracts the pod's status. `events` stays empty, because they need a separate request.

@@ -87,10 +87,7 @@ impl EtcdPod {
     }
 
     pub fn control(&self) -> PodControl {
-        self.process
-            .replica()
-            .map(|it| it.control)
-            .unwrap_or_default()
+        self.process.replica().map_or_default(|it| it.control)
     }
 
     pub(super) fn add_replica_facts(&mut self, pod: &Pod, status: Option<&ContainerStatus>) {

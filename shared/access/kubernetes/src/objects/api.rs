@@ -191,8 +191,7 @@ impl ObjectApi {
         view: View,
     ) -> Result<Result<Vec<Value>, Answer>, ShownError> {
         let mut position = revision
-            .map(|it| format!("&resourceVersion={it}&resourceVersionMatch=Exact"))
-            .unwrap_or_default();
+            .map_or_default(|it| format!("&resourceVersion={it}&resourceVersionMatch=Exact"));
         let page = match view {
             View::Whole => 1000,
             View::Metadata => 5000,

@@ -23,10 +23,8 @@ pub async fn explain_missing_pods(
         sets.retain(|set| set["metadata"]["name"] == **wanted);
     }
     let set = sets.first()?;
-    let (namespace, name) = (
-        set["metadata"]["namespace"].as_str()?,
-        set["metadata"]["name"].as_str()?,
-    );
+    let namespace = set["metadata"]["namespace"].as_str()?;
+    let name = set["metadata"]["name"].as_str()?;
     let kubectl = |verb, last: &[&str]| {
         let context = target.context.iter().flat_map(|it| ["--context", it]);
         let words = [
@@ -66,10 +64,8 @@ pub async fn explain_missing_pods(
 
 /// Counts the pods, from the first on, that would find their claim.
 async fn count_claims(target: &KubeTarget, set: &Value) -> Option<u64> {
-    let (namespace, name) = (
-        set["metadata"]["namespace"].as_str()?,
-        set["metadata"]["name"].as_str()?,
-    );
+    let namespace = set["metadata"]["namespace"].as_str()?;
+    let name = set["metadata"]["name"].as_str()?;
     let template = set["spec"]["volumeClaimTemplates"][0]["metadata"]["name"].as_str()?;
     let first = set["spec"]["ordinals"]["start"].as_u64().unwrap_or(0);
     for count in 0..100 {

@@ -51,8 +51,7 @@ impl PodState {
         let directory = self
             .etcd
             .data_mount()
-            .map(|it| self.path_for_helper(&it.target))
-            .unwrap_or_default();
+            .map_or_default(|it| self.path_for_helper(&it.target));
         format!(
             "{directory}/.kubectl-etcd-helper-{:.8}",
             net::fingerprint(&[helper])

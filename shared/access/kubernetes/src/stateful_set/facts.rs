@@ -23,15 +23,11 @@ pub(crate) async fn describe(
     deployment: &mut EtcdDeployment,
 ) -> Option<StatefulSetFacts> {
     let first = pods.first()?;
-    let (namespace, name) = (
-        first.metadata.namespace.clone()?,
-        stateful_set_name(first)?.to_owned(),
-    );
+    let namespace = first.metadata.namespace.clone()?;
+    let name = stateful_set_name(first)?.to_owned();
     let service = first.spec.as_ref()?.subdomain.clone().unwrap_or_default();
-    let (core, set_path) = (
-        format!("/api/v1/namespaces/{namespace}"),
-        format!("/apis/apps/v1/namespaces/{namespace}/statefulsets/{name}"),
-    );
+    let core = format!("/api/v1/namespaces/{namespace}");
+    let set_path = format!("/apis/apps/v1/namespaces/{namespace}/statefulsets/{name}");
     let service_path = format!("{core}/services/{service}");
     let mut facts = match tokio::try_join!(get(target, &set_path), get(target, &service_path)) {
         Ok((set, service)) => from_objects(&set, &service, pods, &deployment.pods),
@@ -73,10 +69,8 @@ pub(super) fn from_objects(
     members: &[EtcdPod],
 ) -> StatefulSetFacts {
     let (spec, owner) = (&set["spec"], &set["metadata"]["ownerReferences"][0]);
-    let (text, number) = (
-        |it: &Value| it.as_str().unwrap_or_default().to_owned(),
-        |it: &Value| it.as_u64().unwrap_or(0),
-    );
+    let text = |it: &Value| it.as_str().unwrap_or_default().to_owned();
+    let number = |it: &Value| it.as_u64().unwrap_or(0);
     let (replicas, strategy) = (number(&spec["replicas"]), &spec["updateStrategy"]);
     let mut facts = StatefulSetFacts {
         replicas,

@@ -61,10 +61,8 @@ impl MemberPod {
         }
         let parsed: Vec<Pod> = Vec::from_iter(serde_json::from_str(&object.to_string()));
         let (references, _) = super::read_references(&self.api, &parsed, &mut Vec::new()).await;
-        let (next, now) = (
-            named(&pod["spec"]["containers"], &state.etcd.container),
-            state.container(),
-        );
+        let next = named(&pod["spec"]["containers"], &state.etcd.container);
+        let now = state.container();
         let has_same_settings = ["command", "args", "env"]
             .iter()
             .all(|field| next[field] == now[field])

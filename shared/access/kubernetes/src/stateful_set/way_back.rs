@@ -23,18 +23,6 @@ const LOG_TIMEOUT: Duration = Duration::from_secs(10);
 static PASSED_TRIALS: Mutex<BTreeMap<String, Instant>> = Mutex::new(BTreeMap::new());
 
 impl PodState {
-    /// Whether a start needs more than the node has: the registry, or an object that a variable names.
-    fn start_has_dependencies(&self) -> bool {
-        let mut variables = self.container()["env"].as_array().into_iter().flatten();
-        let names_object = |it: &Value| {
-            it["valueFrom"]["secretKeyRef"].is_object()
-                || it["valueFrom"]["configMapKeyRef"].is_object()
-        };
-        self.pull_policy() == "Always"
-            || self.container()["envFrom"].is_array()
-            || variables.any(names_object)
-    }
-
     /// The name of the last trial with this policy.
     fn last_trial(&self, policy: &str) -> Option<&str> {
         let mut names = self.ephemeral_containers().iter().filter_map(|it| {
@@ -53,8 +41,17 @@ impl MemberPod {
         let is_proven = passed()
             .get(state.uid())
             .is_some_and(|at| at.elapsed() < max_age);
+        // A start can need more than the node has: the registry, or an object that a variable names.
+        let mut variables = state.container()["env"].as_array().into_iter().flatten();
+        let names_object = |it: &Value| {
+            it["valueFrom"]["secretKeyRef"].is_object()
+                || it["valueFrom"]["configMapKeyRef"].is_object()
+        };
+        let start_has_dependencies = state.pull_policy() == "Always"
+            || state.container()["envFrom"].is_array()
+            || variables.any(names_object);
         // The status of a container that does not run already shows what its start lacks.
-        if !is_proven && state.etcd.is_running() && state.start_has_dependencies() {
+        if !is_proven && state.etcd.is_running() && start_has_dependencies {
             self.trial(state, state.pull_policy()).await?;
             passed().insert(state.uid().to_owned(), Instant::now());
         }

@@ -5,7 +5,7 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use docker_client::{Engine, EngineError};
+use docker_client::{Engine, EngineError, if_exists};
 
 /// How long an engine may take to finish a create request that was cancelled.
 const CREATE_WAIT: Duration = Duration::from_secs(2);
@@ -66,10 +66,7 @@ pub async fn remove_and_wait(engine: &Engine, container: &str) -> Result<(), Eng
         }
         removed => removed,
     };
-    match removed {
-        Ok(()) | Err(EngineError::NotFound { .. }) => Ok(()),
-        Err(error) => Err(error),
-    }
+    if_exists(removed).map(drop)
 }
 
 /// Removes the remaining helper containers of this process. Call it once, before exiting. Returns each

@@ -44,9 +44,7 @@ async fn inspect_on(channel: &Channel, labels: &[(&str, &str)]) -> Option<Inspec
         .into_iter()
         .max_by_key(|container| container.created_at);
     // If no container has exited, the IDs are empty and the first two calls find nothing.
-    let (id, pod_id) = last
-        .map(|last| (last.id, last.pod_sandbox_id))
-        .unwrap_or_default();
+    let (id, pod_id) = last.map_or_default(|last| (last.id, last.pod_sandbox_id));
     let (container, sandbox, status, runtime_config) = tokio::join!(
         call::<_, ContainerStatusResponse>(channel, "ContainerStatus", IdRequest { id }),
         call::<_, PodSandboxStatusResponse>(channel, "PodSandboxStatus", IdRequest { id: pod_id }),

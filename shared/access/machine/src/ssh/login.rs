@@ -135,7 +135,17 @@ async fn try_log_in(
         "ssh login to {destination}: connected, becoming root"
     ));
     shell.become_root(destination).await?;
-    shell.start_agent(helper).await?;
+    // Upload the helper for the architecture that `START_HELPER` prints, and await its greeting.
+    let require_marker = |output: ShellOutput| match output.marker {
+        Some(_) => Ok(output.text),
+        None => Err(LoginError::HelperFailed(last_line(&output.text))),
+    };
+    let architecture = require_marker(shell.read_until(&["\n"]).await?)?;
+    let binary = helper.load_binary(&last_line(&architecture));
+    let binary = binary.map_err(LoginError::NoHelper)?;
+    let length = format!("{}\n", binary.len());
+    shell.write(&[length.as_bytes(), &binary].concat()).await;
+    require_marker(shell.read_until(&[frames::GREETING]).await?)?;
     let agent = Agent::new(shell.stdout, shell.stdin);
     let name = destination.to_string();
     Ok(RemoteMachine::new(name, agent, Some(ssh)))
@@ -283,20 +293,6 @@ impl RemoteShell {
                 _ => return Err(LoginError::from_sudo(&text)),
             }
         }
-    }
-
-    /// Uploads the helper for the architecture that `START_HELPER` prints, and awaits its greeting.
-    async fn start_agent(&mut self, helper: &HelperSource) -> Result<(), LoginError> {
-        let require_marker = |output: ShellOutput| match output.marker {
-            Some(_) => Ok(output.text),
-            None => Err(LoginError::HelperFailed(last_line(&output.text))),
-        };
-        let architecture = require_marker(self.read_until(&["\n"]).await?)?;
-        let binary = helper.load_binary(&last_line(&architecture));
-        let binary = binary.map_err(LoginError::NoHelper)?;
-        let length = format!("{}\n", binary.len());
-        self.write(&[length.as_bytes(), &binary].concat()).await;
-        require_marker(self.read_until(&[frames::GREETING]).await?).map(drop)
     }
 
     /// Sends bytes to the shell. If this fails, the next read reports why.

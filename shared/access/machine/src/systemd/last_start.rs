@@ -41,7 +41,14 @@ pub struct LastStart {
 impl LastStart {
     /// Returns `None` unless the whole command line is known, and its paths are those of the node.
     pub async fn read(machine: &dyn Machine, unit: &Unit) -> Option<Self> {
-        if mentions_container(machine, unit).await {
+        let mut text = unit.get("ExecStart").to_owned();
+        for path in unit.get("ExecStart").split(' ') {
+            if path.starts_with('/') && matches!(is_binary(machine, path).await, Ok(false)) {
+                text += &machine.read_text(path).await.unwrap_or_default();
+            }
+        }
+        let mut words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
+        if words.any(|word| CONTAINER_TOOLS.contains(&word)) {
             return None;
         }
         let mut start = match of_process(machine, unit).await {
@@ -66,17 +73,6 @@ impl LastStart {
             self.environment.iter().map(String::as_str),
         )
     }
-}
-
-async fn mentions_container(machine: &dyn Machine, unit: &Unit) -> bool {
-    let mut text = unit.get("ExecStart").to_owned();
-    for path in unit.get("ExecStart").split(' ') {
-        if path.starts_with('/') && matches!(is_binary(machine, path).await, Ok(false)) {
-            text += &machine.read_text(path).await.unwrap_or_default();
-        }
-    }
-    let mut words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-');
-    words.any(|word| CONTAINER_TOOLS.contains(&word))
 }
 
 async fn of_process(machine: &dyn Machine, unit: &Unit) -> Option<LastStart> {

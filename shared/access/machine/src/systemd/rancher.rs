@@ -91,7 +91,20 @@ impl RancherServer {
         paths.extend(names.iter().map(|name| format!("{directory}/{name}")));
         for path in paths {
             let text = default_if_missing(&path, machine.read_text(&path).await)?;
-            server.read_config_file(&path, &text)?;
+            for (key, value) in parse_settings(&path, &text)? {
+                let mut value = match value {
+                    Value::String(text) => text,
+                    Value::Null => String::new(),
+                    other => other.to_string(),
+                };
+                // `key+` appends to the list from the earlier files.
+                let list_key = key.strip_suffix('+');
+                if let Some(earlier) = list_key.and_then(|key| server.value_from_files(key)) {
+                    value = format!("{earlier},{value}");
+                }
+                let source = SettingSource::File(path.clone());
+                server.set(key.trim_end_matches('+'), &value, source);
+            }
         }
         server.drop_in_directory = directory;
         Ok(server)
@@ -128,24 +141,6 @@ impl RancherServer {
                 (flag, value.unwrap_or("true"))
             });
             self.set(key.trim_start_matches('-'), value, SettingSource::Flag);
-        }
-        Ok(())
-    }
-
-    fn read_config_file(&mut self, path: &str, text: &str) -> Result<(), UnitError> {
-        for (key, value) in parse_settings(path, text)? {
-            let mut value = match value {
-                Value::String(text) => text,
-                Value::Null => String::new(),
-                other => other.to_string(),
-            };
-            // `key+` appends to the list from the earlier files.
-            let list_key = key.strip_suffix('+');
-            if let Some(earlier) = list_key.and_then(|key| self.value_from_files(key)) {
-                value = format!("{earlier},{value}");
-            }
-            let source = SettingSource::File(path.to_owned());
-            self.set(key.trim_end_matches('+'), &value, source);
         }
         Ok(())
     }

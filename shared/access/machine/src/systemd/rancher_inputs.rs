@@ -208,9 +208,7 @@ async fn files_named_in(machine: &dyn Machine, inputs: &[Input]) -> Vec<Input> {
             } else {
                 format!("{}/{path}", parent(&file))
             };
-            if !paths.contains(&path) {
-                paths.push(path);
-            }
+            base::list::add_new(&mut paths, [path]);
         }
         next += 1;
     }

@@ -20,7 +20,12 @@ impl RancherServer {
     pub fn reset_command(&self) -> ResetCommand {
         let mut omitted = Vec::new();
         let mut push_unless_secret = |words: &mut Vec<String>, name: &str, value: &str| {
-            if !is_credential(name) && !holds_credential(name, value) {
+            // A URL can have a user, and a possible secret can be passed on to another component.
+            // The value of `--etcd-arg` and its like is `NAME=VALUE`, whose value can have further settings.
+            let mentions_secret = value.split(['=', ',']).any(is_secret);
+            let holds_credential =
+                value.contains('@') || (name.ends_with("-arg") && mentions_secret);
+            if !is_credential(name) && !holds_credential {
                 words.push(format!("{name}={value}"));
             } else if !is_join_token(name) {
                 omitted.push(name.to_owned());
@@ -67,11 +72,4 @@ fn is_join_token(name: &str) -> bool {
 /// Whether the value of this flag or variable is always secret.
 pub(super) fn is_credential(name: &str) -> bool {
     is_join_token(name) || is_secret(name)
-}
-
-/// Whether the value has a URL with a user, or passes a possible secret on to another component.
-fn holds_credential(name: &str, value: &str) -> bool {
-    // The value of `--etcd-arg` and its like is `NAME=VALUE`, whose value can have further settings.
-    let mentions_secret = value.split(['=', ',']).any(is_secret);
-    value.contains('@') || (name.ends_with("-arg") && mentions_secret)
 }

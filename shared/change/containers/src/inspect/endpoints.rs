@@ -63,13 +63,28 @@ pub(super) fn requested(source: &InspectSource) -> Vec<Endpoint> {
 
 /// Returns [`Endpoint::settings`]. The primary endpoint is the one that the network mode selects.
 fn settings(source: &InspectSource, endpoint: &Value, primary: bool) -> Map<String, Value> {
+    // Only a requested MAC address is kept. The engine reports generated addresses in the same field, but only
+    // for a container that has run. A requested address of the first network also appears in
+    // `Config.MacAddress`. Podman has no endpoint IDs and keeps a stopped container's address, so its status is
+    // used instead.
+    let container = &source.container;
+    let requested_mac = text(&container["Config"]["MacAddress"]);
+    let reported_mac = text(&endpoint["MacAddress"]);
+    let has_run = text(&container["State"]["Status"]) != "created";
+    let may_be_generated =
+        !text(&endpoint["EndpointID"]).is_empty() || (source.engine.podman && has_run);
+    let mac_address = match (primary, may_be_generated) {
+        (true, _) if !requested_mac.is_empty() => requested_mac.to_owned(),
+        (_, true) => String::new(),
+        (_, false) => reported_mac.to_owned(),
+    };
     non_empty_entries(&[
         ("Aliases", &json!(aliases(&source.container, endpoint))),
         ("IPAMConfig", &endpoint["IPAMConfig"]),
         ("Links", &endpoint["Links"]),
         ("DriverOpts", &endpoint["DriverOpts"]),
         ("GwPriority", &json!(int(&endpoint["GwPriority"]))),
-        ("MacAddress", &json!(mac_address(source, endpoint, primary))),
+        ("MacAddress", &json!(mac_address)),
     ])
 }
 
@@ -90,25 +105,6 @@ fn aliases<'a>(container: &'a Value, endpoint: &'a Value) -> Vec<&'a str> {
     }
     aliases.retain(|alias| *alias != short_id);
     aliases
-}
-
-/// Returns the requested MAC address, or an empty string.
-///
-/// The engine reports generated addresses in the same field, but only for a container that has run.
-/// A requested address of the first network also appears in `Config.MacAddress`. Podman has no
-/// endpoint IDs and keeps a stopped container's address, so its status is used instead.
-fn mac_address(source: &InspectSource, endpoint: &Value, primary: bool) -> String {
-    let container = &source.container;
-    let requested_mac = text(&container["Config"]["MacAddress"]);
-    let reported_mac = text(&endpoint["MacAddress"]);
-    let has_run = text(&container["State"]["Status"]) != "created";
-    let may_be_generated =
-        !text(&endpoint["EndpointID"]).is_empty() || (source.engine.podman && has_run);
-    match (primary, may_be_generated) {
-        (true, _) if !requested_mac.is_empty() => requested_mac.to_owned(),
-        (_, true) => String::new(),
-        (_, false) => reported_mac.to_owned(),
-    }
 }
 
 #[cfg(test)]

@@ -22,7 +22,16 @@ pub(super) fn subtract_defaults(
     source: &InspectSource,
 ) {
     config.insert("Env".to_owned(), user_environment(source));
-    remove_process_defaults(config, source);
+    let image = source.image_config();
+    for (key, default) in [
+        ("WorkingDir", "/"),
+        ("StopSignal", "15"),
+        ("StopSignal", "SIGTERM"),
+    ] {
+        if text(&image[key]).is_empty() && text(map_get(config, key)) == default {
+            config.shift_remove(key);
+        }
+    }
     // Podman reports unset swappiness as -1 with a memory limit, and as 0 without one.
     let limits = ["Memory", "MemoryReservation", "MemorySwap", "KernelMemory"];
     if limits.iter().all(|key| int(map_get(host_config, key)) == 0)
@@ -62,30 +71,7 @@ pub(super) fn subtract_defaults(
         }
     }
     host_config.insert("Ulimits".to_owned(), json!(ulimits));
-    resolve_network_mode(host_config, endpoints);
-    // The test `NONE` disables the health check, so its other settings have no effect.
-    if let Some(health) = config.get_mut("Healthcheck").and_then(Value::as_object_mut)
-        && texts(map_get(health, "Test")) == ["NONE"]
-    {
-        health.retain(|key, _| key == "Test");
-    }
-}
-
-fn remove_process_defaults(config: &mut Map<String, Value>, source: &InspectSource) {
-    let image = source.image_config();
-    for (key, default) in [
-        ("WorkingDir", "/"),
-        ("StopSignal", "15"),
-        ("StopSignal", "SIGTERM"),
-    ] {
-        if text(&image[key]).is_empty() && text(map_get(config, key)) == default {
-            config.shift_remove(key);
-        }
-    }
-}
-
-/// Sets the mode to the first network's name. Podman reports "bridge" for any user-defined network.
-fn resolve_network_mode(host_config: &mut Map<String, Value>, endpoints: &[Endpoint]) {
+    // Podman reports "bridge" for any user-defined network, so use the first network's name.
     let mode = text(map_get(host_config, "NetworkMode"));
     let is_on_bridge = endpoints.iter().any(|endpoint| endpoint.network == mode);
     if mode == "bridge"
@@ -94,6 +80,12 @@ fn resolve_network_mode(host_config: &mut Map<String, Value>, endpoints: &[Endpo
     {
         let name = json!(first.network);
         host_config.insert("NetworkMode".to_owned(), name);
+    }
+    // The test `NONE` disables the health check, so its other settings have no effect.
+    if let Some(health) = config.get_mut("Healthcheck").and_then(Value::as_object_mut)
+        && texts(map_get(health, "Test")) == ["NONE"]
+    {
+        health.retain(|key, _| key == "Test");
     }
 }
 

@@ -50,7 +50,16 @@ pub(super) fn convert(request: &mut CreateRequest, container: &Value) {
         host_config.insert("CgroupnsMode".to_owned(), mode);
     }
     if let Some(Value::Object(log)) = host_config.get_mut("LogConfig") {
-        convert_log_options(log);
+        let mut options = to_map(map_get(log, "Config"));
+        for (field, option) in [("Size", "max-size"), ("Tag", "tag"), ("Path", "path")] {
+            let value = text(map_get(log, field));
+            let is_unset = matches!(value, "" | "0B" | "-1B");
+            let is_default_path = value.ends_with("/userdata/ctr.log");
+            if !is_unset && !is_default_path {
+                options.insert(option.to_owned(), value.into());
+            }
+        }
+        log.insert("Config".to_owned(), options.into());
     }
     let annotations = config.shift_remove("Annotations");
     let annotations = annotations.unwrap_or_else(|| map_get(host_config, "Annotations").clone());
@@ -73,19 +82,6 @@ pub(super) fn convert(request: &mut CreateRequest, container: &Value) {
     if !text(&container["Pod"]).is_empty() {
         request.add_loss("Pod", "the command does not add the container to its pod");
     }
-}
-
-fn convert_log_options(log: &mut Map<String, Value>) {
-    let mut options = to_map(map_get(log, "Config"));
-    for (field, option) in [("Size", "max-size"), ("Tag", "tag"), ("Path", "path")] {
-        let value = text(map_get(log, field));
-        let is_unset = matches!(value, "" | "0B" | "-1B");
-        let is_default_path = value.ends_with("/userdata/ctr.log");
-        if !is_unset && !is_default_path {
-            options.insert(option.to_owned(), value.into());
-        }
-    }
-    log.insert("Config".to_owned(), options.into());
 }
 
 #[cfg(test)]

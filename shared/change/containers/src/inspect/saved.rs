@@ -116,7 +116,12 @@ fn parse_objects(bytes: &[u8], origin: &str) -> Result<Vec<Value>, InspectError>
     let mut objects = Vec::new();
     let mut rest = text.trim_start();
     while !rest.is_empty() {
-        if starts_document(rest) {
+        // Distinguish `[{"Id"` from a prompt such as `[root@node1 ~]#`.
+        let object = rest.trim_prefix('[').trim_start();
+        let starts_document = object
+            .strip_prefix('{')
+            .is_some_and(|rest| rest.trim_start().starts_with('"'));
+        if starts_document {
             let mut documents = Deserializer::from_str(rest).into_iter();
             match documents.next().transpose() {
                 Ok(Some(Value::Array(list))) => objects.extend(list),
@@ -153,14 +158,6 @@ fn parse_objects(bytes: &[u8], origin: &str) -> Result<Vec<Value>, InspectError>
         })?;
     }
     Ok(objects)
-}
-
-/// Distinguishes `[{"Id"` from a prompt such as `[root@node1 ~]#`.
-fn starts_document(text: &str) -> bool {
-    let object = text.trim_prefix('[').trim_start();
-    object
-        .strip_prefix('{')
-        .is_some_and(|rest| rest.trim_start().starts_with('"'))
 }
 
 /// Decodes UTF-8, or the UTF-16 that Windows PowerShell writes. Nothing is guessed or replaced, because

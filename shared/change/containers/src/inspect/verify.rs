@@ -28,10 +28,8 @@ pub fn differing_fields(sent: &CreateRequest, created: &InspectSource) -> Vec<St
             if is_incomplete || !is_equivalent(key, requested, without_defaults, &stored[key]) {
                 let name = format!("{section}.{key}");
                 // Mask the values, because they appear in an error message.
-                let (requested, without_defaults) = (
-                    mask_field(&name, requested),
-                    mask_field(&name, without_defaults),
-                );
+                let requested = mask_field(&name, requested);
+                let without_defaults = mask_field(&name, without_defaults);
                 fields.push(format!(
                     "{name}: requested {requested}, but the engine set {without_defaults}"
                 ));

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Finds the containers whose references would break if a container were re-created.
 
-use docker_client::{Engine, EngineError};
+use docker_client::{Engine, EngineError, if_exists};
 use serde_json::Value;
 
-use super::state::{id_of, if_exists};
+use super::state::id_of;
 use crate::inspect::InspectSource;
 use crate::inspect::json::{pairs, text, texts};
 

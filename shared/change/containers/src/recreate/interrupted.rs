@@ -2,11 +2,11 @@
 //! The checks that `--recreate` makes when an earlier run of it was interrupted.
 
 use base::error::ShownError;
-use docker_client::{Engine, EngineError};
+use docker_client::{Engine, EngineError, if_exists};
 
 use super::names::{parse_temporary_old_name, temporary_new_name};
 use super::recover::{Leftover, leftovers};
-use super::state::{id_of, if_exists};
+use super::state::id_of;
 use crate::inspect::json::text;
 use crate::inspect::{Changes, InspectError, InspectSource, change_source};
 

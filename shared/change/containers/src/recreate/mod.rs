@@ -52,4 +52,3 @@ pub use owner::check_owner;
 pub use plan::Plan;
 pub use recover::{Leftover, Resolution, choose_resolution, leftovers, recover};
 pub use run::{Recreated, recreate};
-pub(crate) use state::if_exists;

@@ -3,7 +3,7 @@
 //! re-creations kept.
 
 use base::error::ShownError;
-use docker_client::{Engine, EngineError};
+use docker_client::{Engine, if_exists};
 use serde_json::Value;
 
 use super::names::parse_final_old_name;
@@ -33,7 +33,14 @@ pub async fn removable_old_versions(
     }
     candidates.sort();
     for (name, original) in &candidates {
-        refuse_last_version(engine, name, original).await?;
+        // An old version must stay if it is the only remaining record of a container's settings.
+        if if_exists(engine.inspect_named(original).await)?.is_none() {
+            let why =
+                format!("there is no container \"{original}\", and \"{name}\" is its last copy");
+            return Err(ShownError::refused(why).with_hint(format!(
+                "restore it with `docker rename {name} {original}`, or remove it with `docker rm {name}`"
+            )));
+        }
     }
     Ok(candidates.into_iter().map(|(name, _)| name).collect())
 }
@@ -51,24 +58,6 @@ fn parse_old_version(container: &Value) -> Option<(String, String, String)> {
         let (original, time) = parse_final_old_name(name).filter(|_| !name.contains('/'))?;
         Some((name.to_owned(), original, time))
     })
-}
-
-/// Refuses to remove an old version that is the only remaining record of a container's settings.
-async fn refuse_last_version(
-    engine: &Engine,
-    old_name: &str,
-    original: &str,
-) -> Result<(), ShownError> {
-    match engine.inspect_named(original).await {
-        Ok(_) => Ok(()),
-        Err(EngineError::NotFound { .. }) => Err(ShownError::refused(format!(
-            "there is no container \"{original}\", and \"{old_name}\" is its last copy"
-        ))
-        .with_hint(format!(
-            "restore it with `docker rename {old_name} {original}`, or remove it with `docker rm {old_name}`"
-        ))),
-        Err(error) => Err(error.into()),
-    }
 }
 
 #[cfg(test)]

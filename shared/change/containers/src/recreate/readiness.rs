@@ -3,11 +3,10 @@
 
 use std::time::{Duration, Instant};
 
-use docker_client::{Engine, EngineError};
+use docker_client::{Engine, EngineError, if_exists};
 use serde_json::Value;
 
 use super::retry::retry_transient;
-use super::state::if_exists;
 use crate::inspect::json::{int, is_true};
 use crate::inspect::mask_text;
 

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use base::stamp::parse_stamp;
-use docker_client::{Engine, EngineError};
+use docker_client::{Engine, EngineError, if_exists};
 use jiff::Timestamp;
 use serde_json::Value;
 
@@ -19,7 +19,7 @@ use super::names::{
 use super::operations::{ensure_restart_policy, is_auto_restart, remove_stopped};
 use super::retry::retry_transient;
 use super::rollback::rollback;
-use super::state::{RunState, has_policy, id_of, if_exists, run_state};
+use super::state::{RunState, has_policy, id_of, run_state};
 use crate::inspect::json::{text, texts};
 
 /// A container that an interrupted run left behind.

@@ -7,13 +7,13 @@
 
 use std::time::Duration;
 
-use docker_client::{ApiVersion, Engine, EngineError};
+use docker_client::{ApiVersion, Engine, EngineError, if_exists};
 use serde_json::json;
 
 use super::names::{AUTO_REMOVE, OldContainerName, temporary_old_name};
 use super::operations::{connect_missing_networks, create, ensure_restart_policy, remove_stopped};
 use super::retry::{is_transient, retry_transient};
-use super::state::{RunState, id_of, if_exists, run_state};
+use super::state::{RunState, id_of, run_state};
 use super::{Plan, RecreateError};
 use crate::inspect::{CreateRequest, InspectSource};
 
@@ -31,7 +31,15 @@ pub(super) async fn rollback(
     let restore = async || -> Result<(), EngineError> {
         match plan {
             Some(plan) => remove_new(engine, record, plan.fresh_volumes).await?,
-            None => remove_new_if_unused(engine, record).await?,
+            // Remove an earlier run's new container only if it never ran, because it may otherwise hold data.
+            None => {
+                if let Some(new) = if_exists(engine.inspect_container(&record.new_id).await)?
+                    && run_state(&new) == RunState::Unused
+                {
+                    // The engine refuses if someone has just started the container.
+                    if_exists(remove_stopped(engine, &record.new_id).await)?;
+                }
+            }
         }
         if record.policy == AUTO_REMOVE {
             let request = original.map(|original| &original.request);
@@ -39,7 +47,15 @@ pub(super) async fn rollback(
         }
         let id = restore_name_and_policy(engine, record).await?;
         if record.was_running {
-            start_until_running(engine, &id).await?;
+            // A stop request from the interrupted re-creation can still take effect after the first start. If the
+            // container never stays up, it exits by itself, as it did before the run.
+            for _ in 0..START_ATTEMPTS {
+                engine.start_container(&id).await?;
+                tokio::time::sleep(MIN_UPTIME).await;
+                if run_state(&engine.inspect_container(&id).await?) == RunState::Running {
+                    break;
+                }
+            }
         }
         Ok(())
     };
@@ -114,34 +130,6 @@ async fn create_original(
     let accepts_all_networks = engine.api_version().await? >= ApiVersion::new(1, 44);
     let created = create(engine, name, request, accepts_all_networks).await?;
     Ok(created.id)
-}
-
-/// Starts a container repeatedly until it stays up. A stop request from the interrupted re-creation
-/// can still take effect after the first start.
-async fn start_until_running(engine: &Engine, id: &str) -> Result<(), EngineError> {
-    for _ in 0..START_ATTEMPTS {
-        engine.start_container(id).await?;
-        tokio::time::sleep(MIN_UPTIME).await;
-        if run_state(&engine.inspect_container(id).await?) == RunState::Running {
-            return Ok(());
-        }
-    }
-    // The container exits by itself, as it did before the run.
-    Ok(())
-}
-
-/// Removes an earlier run's new container only if it never ran, because it may otherwise hold data.
-async fn remove_new_if_unused(
-    engine: &Engine,
-    record: &OldContainerName,
-) -> Result<(), EngineError> {
-    match if_exists(engine.inspect_container(&record.new_id).await)? {
-        Some(new) if run_state(&new) == RunState::Unused => {
-            // The engine refuses if someone has just started the container.
-            if_exists(remove_stopped(engine, &record.new_id).await).map(drop)
-        }
-        _ => Ok(()),
-    }
 }
 
 /// Removes the new container that this run created, whatever its state. Its anonymous volumes are removed

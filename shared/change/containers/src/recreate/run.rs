@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use base::stamp::stamp;
-use docker_client::{CreatedContainer, Engine, EngineError};
+use docker_client::{CreatedContainer, Engine, EngineError, if_exists};
 use jiff::Timestamp;
 use serde_json::json;
 
@@ -19,7 +19,6 @@ use super::readiness::wait_until_ready;
 use super::recover::remove_orphans;
 use super::retry::{is_transient, retry_transient};
 use super::rollback::{restore_after_engine_restart, rollback};
-use super::state::if_exists;
 use super::{Cancellation, FilesOutsideVolumes, Plan, RecreateError};
 use crate::inspect::{InspectSource, differing_fields};
 
@@ -262,7 +261,19 @@ async fn swap_containers(
         .await;
     renamed.map_err(failed_at("renaming the new container"))?;
     if plan.start {
-        start_new_container(engine, plan, record, progress, cancellation).await?;
+        progress("starting the new container");
+        let started = engine.start_container(&record.new_id).await;
+        started.map_err(failed_at("starting the new container"))?;
+        check_cancelled(cancellation)?;
+        progress("waiting for it to stay up or become healthy");
+        let readiness = tokio::select! {
+            biased;
+            () = cancellation.cancelled() => return Err(StepError::Cancelled),
+            readiness = wait_until_ready(engine, &record.new_id, plan.min_uptime, plan.health_timeout) => readiness,
+        };
+        if let Some(why) = readiness.map_err(failed_at("watching the new container"))? {
+            return Err(StepError::NotReady(why));
+        }
     }
     let (policy, retries) = plan.new_policy();
     if is_auto_restart(policy) {
@@ -334,29 +345,6 @@ async fn retire_old_container(
         check_no_files(engine, plan).await?;
     }
     Ok(())
-}
-
-async fn start_new_container(
-    engine: &Engine,
-    plan: &Plan,
-    record: &OldContainerName,
-    progress: &dyn Fn(&str),
-    cancellation: &Cancellation,
-) -> Result<(), StepError> {
-    progress("starting the new container");
-    let started = engine.start_container(&record.new_id).await;
-    started.map_err(failed_at("starting the new container"))?;
-    check_cancelled(cancellation)?;
-    progress("waiting for it to stay up or become healthy");
-    let readiness = tokio::select! {
-        biased;
-        () = cancellation.cancelled() => return Err(StepError::Cancelled),
-        readiness = wait_until_ready(engine, &record.new_id, plan.min_uptime, plan.health_timeout) => readiness,
-    };
-    match readiness.map_err(failed_at("watching the new container"))? {
-        Some(why) => Err(StepError::NotReady(why)),
-        None => Ok(()),
-    }
 }
 
 /// Gives the old container its final name, and removes it if the plan says so.

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Reads a container's state from its inspect data.
 
-use docker_client::EngineError;
 use serde_json::Value;
 
 use super::operations::restart_policy;
@@ -37,15 +36,6 @@ pub(super) fn id_of(container: &Value) -> &str {
 /// Whether a container has this restart policy. An empty policy counts as `no`.
 pub(super) fn has_policy(container: &Value, policy: &str, retries: i64) -> bool {
     restart_policy(container) == (policy, retries)
-}
-
-/// Converts a "not found" error to `None`.
-pub(crate) fn if_exists<T>(result: Result<T, EngineError>) -> Result<Option<T>, EngineError> {
-    match result {
-        Ok(found) => Ok(Some(found)),
-        Err(EngineError::NotFound { .. }) => Ok(None),
-        Err(error) => Err(error),
-    }
 }
 
 #[cfg(test)]

@@ -33,7 +33,15 @@ impl Context {
                 return Ok(observation);
             }
             self.no_quorum_since.set(Some(since));
-            if !may_elect(&view) || since.elapsed() > ELECTION_TIMEOUT || self.stop.is_set() {
+            // `answers_as_listed` means that a member responds with the ids in the member list. A member
+            // that cannot serve a login is running too: the login fails only for lack of a quorum.
+            let members = view.members.iter();
+            let running = members.filter(|m| {
+                (m.is_voter() && m.answers_as_listed) || m.observed.cannot_serve_login()
+            });
+            let may_elect =
+                running.count() >= view.quorum.quorum.max(1) && view.access_refusal().is_none();
+            if !may_elect || since.elapsed() > ELECTION_TIMEOUT || self.stop.is_set() {
                 return Ok(observation);
             }
             progress.get_or_insert_with(|| self.progress("waiting for an election", None));
@@ -47,14 +55,4 @@ impl Context {
             let _ = Box::pin(self.observe_after_election(/* with_hashes */ false)).await;
         }
     }
-}
-
-/// Whether enough voters are running to elect a leader, and access to them is not refused.
-fn may_elect(view: &ClusterView<'_>) -> bool {
-    // `answers_as_listed` means that a member responds with the ids in the member list. A member
-    // that cannot serve a login is running too: the login fails only for lack of a quorum.
-    let members = view.members.iter();
-    let running = members
-        .filter(|m| (m.is_voter() && m.answers_as_listed) || m.observed.cannot_serve_login());
-    running.count() >= view.quorum.quorum.max(1) && view.access_refusal().is_none()
 }

@@ -90,10 +90,8 @@ impl Context {
         self.check_before_change().await?;
         self.lease.id.set(None);
         self.acquire_etcd_lock().await?;
-        match self.lease.id.get() {
-            Some(_) => Ok(()),
-            None => Err(Failure::failed("etcd still rejects writes")),
-        }
+        self.has_etcd_lock()
+            .ok_or_else(|| Failure::failed("etcd still rejects writes"))
     }
 
     /// Whether another run's key in etcd need not expire first: that run is closed, or it is an interrupted

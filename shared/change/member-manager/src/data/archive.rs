@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use node_helper::{Command, Kind, Outcome, Reply as _, Stat};
 
 use super::aside_dir::uncopyable_reason;
-use super::db_lock::lock_aside_database;
+use super::db_lock::acquire_lock;
 use super::layout::DataPaths;
 use super::names;
 use crate::paths::file_name;
@@ -73,7 +73,9 @@ pub async fn copy_to_aside_dir(
     for (stamp, sources) in find_sources(runner, paths, since).await? {
         let [member_name, _wal_name] = names::COPY_SUBDIRECTORIES;
         if let Some(member) = sources.iter().find(|source| source.name == member_name) {
-            lock_aside_database(runner, &paths.database_in(&member.path)).await?;
+            // End the current holder first, because it may have locked a different file.
+            runner.stop_lock_holder().await?;
+            acquire_lock(runner, &paths.database_in(&member.path)).await?;
         }
         let final_path = aside.copy_path(&stamp);
         let needs_copy = runner

@@ -37,18 +37,11 @@ pub async fn is_database_unused(
     }
 }
 
-/// Locks a database that was set aside. The current holder is ended first, because it may have locked a
-/// different file.
-pub(super) async fn lock_aside_database(
+/// Starts a lock holder for `database`. A missing database needs no lock.
+pub(super) async fn acquire_lock(
     runner: &dyn HelperRunner,
     database: &str,
 ) -> Result<(), NodeError> {
-    runner.stop_lock_holder().await?;
-    acquire_lock(runner, database).await
-}
-
-/// Starts a lock holder for `database`. A missing database needs no lock.
-async fn acquire_lock(runner: &dyn HelperRunner, database: &str) -> Result<(), NodeError> {
     if runner.is_missing(database).await? {
         return Ok(());
     }

@@ -193,7 +193,12 @@ fn interpret_output(lines: &[Outcome], paths: &DataPaths, member_label: &str) ->
                 let is_mount = stat.kind == Kind::Folder
                     && data_dir.is_some_and(|data_dir| data_dir.device != stat.device);
                 if is_mount && mount_holds_data(&stat.path, paths) {
-                    obstacles.push(split_data_obstacle(member_label, &stat.path));
+                    let mount = &stat.path;
+                    let sentence = format!(
+                        "{member_label}: a part of its data is on another file system, mounted at \"{mount}\""
+                    );
+                    let remedy = "while etcd is stopped, unmount it and copy its content into that directory";
+                    obstacles.push(Obstacle::new(RefusalId::DataMountPoint, sentence, remedy));
                 }
                 record_entry(view, stat, paths);
             }
@@ -267,16 +272,6 @@ fn mount_holds_data(mount: &str, paths: &DataPaths) -> bool {
     let mut renamed_dirs = paths.dirs_to_set_aside().into_iter();
     is_inside(mount, &paths.data_dir)
         && renamed_dirs.any(|path| is_inside(mount, &path) || is_inside(&path, mount))
-}
-
-fn split_data_obstacle(member_label: &str, mount: &str) -> Obstacle {
-    Obstacle::new(
-        RefusalId::DataMountPoint,
-        format!(
-            "{member_label}: a part of its data is on another file system, mounted at \"{mount}\""
-        ),
-        "while etcd is stopped, unmount it and copy its content into that directory",
-    )
 }
 
 /// Reports a file system mounted inside `path`. The mount would stay in place when `path` is

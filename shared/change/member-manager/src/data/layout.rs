@@ -20,14 +20,6 @@ use super::tls_files;
 /// The settings that name etcd's certificates. Keys are never read.
 const CERTIFICATE_SETTINGS: [&str; 2] = ["cert-file", "peer-cert-file"];
 
-fn certificate_paths(config: &EtcdConfig) -> Vec<(String, String)> {
-    CERTIFICATE_SETTINGS
-        .iter()
-        .filter_map(|setting| Some(((*setting).to_owned(), config.get(setting)?.to_owned())))
-        .filter(|(_, path)| path.starts_with('/'))
-        .collect()
-}
-
 /// The directory of `--aside-dir`, on another disk, to which the old data is moved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AsideDir {
@@ -72,11 +64,16 @@ impl DataPaths {
         // A WAL inside `member/` is renamed with it.
         let is_separate =
             |path: &String| *path != member && !path.starts_with(&format!("{member}/"));
+        let certificates = CERTIFICATE_SETTINGS
+            .iter()
+            .filter_map(|setting| Some(((*setting).to_owned(), config.get(setting)?.to_owned())))
+            .filter(|(_, path)| path.starts_with('/'))
+            .collect();
         Self {
             wal_dir: wal.map(absolute).filter(is_separate),
             data_dir,
             nested_in: None,
-            certificates: certificate_paths(config),
+            certificates,
             tls_files: tls_files::required_paths(config),
             aside_dir: None,
         }

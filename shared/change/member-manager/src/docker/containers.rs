@@ -3,7 +3,7 @@
 //! Finds the Docker containers that belong to one member: the current one, old ones that a
 //! replacement set aside under another name, and the helper that holds the database lock.
 
-use docker_client::{Engine, EngineError, ListFilter};
+use docker_client::{Engine, EngineError, if_exists};
 use machine::container::names as helper_names;
 use serde_json::Value;
 
@@ -42,11 +42,7 @@ pub async fn find(
     name: &str,
     with_references: bool,
 ) -> Result<MemberContainers, EngineError> {
-    let filter = ListFilter {
-        all: true,
-        filters: Vec::new(),
-    };
-    let all = engine.list_containers(&filter).await?;
+    let all = engine.all_containers().await?;
     let mut containers = MemberContainers::default();
     let mut others = Vec::new();
     for listed in &all {
@@ -102,11 +98,7 @@ pub(super) fn strings(array: &Value) -> impl Iterator<Item = &str> {
 
 /// Inspects a container. Returns `None` if it was removed after it was listed.
 async fn inspect(engine: &Engine, id: &str) -> Result<Option<Value>, EngineError> {
-    match engine.inspect_container(id).await {
-        Ok(value) => Ok(Some(value)),
-        Err(EngineError::NotFound { .. }) => Ok(None),
-        Err(error) => Err(error),
-    }
+    if_exists(engine.inspect_container(id).await)
 }
 
 /// How `other` refers to the container with this name or ID.

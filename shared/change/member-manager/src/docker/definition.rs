@@ -25,17 +25,15 @@ pub fn request_to_join(
     source: &InspectSource,
     join: &JoinSettings,
 ) -> Result<CreateRequest, NotEditable> {
-    let mut source = source.clone();
-    edit(&mut source, |words| words.apply_join_settings(join))?;
-    request_unchanged(&source)
+    edited_request(source, |words| words.apply_join_settings(join))
 }
 
-pub fn request_with_quota(
+pub(super) fn edited_request(
     source: &InspectSource,
-    bytes: u64,
+    change: impl FnOnce(&mut CommandLine) -> Result<(), ShellCommandError>,
 ) -> Result<CreateRequest, NotEditable> {
     let mut source = source.clone();
-    edit(&mut source, |words| words.set_quota(bytes))?;
+    edit(&mut source, change)?;
     request_unchanged(&source)
 }
 

@@ -18,6 +18,7 @@ use serde_json::Value;
 use super::mounts;
 use super::node::{DockerNode, Template};
 use super::{settings_file, view};
+use crate::MemberManager;
 use crate::NodeError;
 use crate::command_line::flags_to_remove;
 use crate::data::{self, DataInspection, DataPaths};
@@ -36,7 +37,7 @@ impl DockerNode {
     pub(super) async fn view(&self) -> Result<NodeView, NodeError> {
         let containers = self.containers().await?;
         let mut view = NodeView {
-            place: self.display_name(),
+            place: self.description(),
             wording: view::wording(&self.container),
             runtime: RuntimeState::Absent,
             runtime_text: "there is no such container".to_owned(),
@@ -101,7 +102,7 @@ impl DockerNode {
         let paths = &template.paths;
         let all_mounts = template.mounted.mounts();
         let data_mounts = mounts::data_mounts(all_mounts, paths);
-        let member_label = self.display_name();
+        let member_label = self.description();
         let mut inspection = DataInspection::new(paths);
         if data_mounts.is_empty() {
             // The helper cannot see data in the container's own layer, so assume that it exists.
@@ -167,7 +168,7 @@ impl DockerNode {
         if let Some(aside) = paths.aside_dir.take()
             && let Ok(mut inspection) = inspect_paths(&paths).await
         {
-            let obstacle = data::aside_dir_missing(&self.display_name(), &aside.node_path);
+            let obstacle = data::aside_dir_missing(&self.description(), &aside.node_path);
             inspection.obstacles.push(obstacle);
             return Ok(inspection);
         }

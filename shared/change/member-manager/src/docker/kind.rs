@@ -95,11 +95,7 @@ async fn connect_engine(
         host: Some(process.seen_on.clone()),
         ..EngineOptions::default()
     };
-    let environment = Environment {
-        docker_host: None,
-        docker_context: None,
-        ..Environment::from_process()
-    };
+    let environment = Environment::without_engine_choice();
     let resolved = resolve(&options, &environment)?;
     Ok(Engine::new(&resolved.endpoint)?)
 }

@@ -16,7 +16,7 @@ use containers::inspect::InspectSource;
 use containers::recreate::{
     connect_missing_networks, create, ensure_restart_policy, is_auto_restart, restart_policy,
 };
-use docker_client::{EngineError, ListFilter};
+use docker_client::{EngineError, ListFilter, if_exists};
 use jiff::Timestamp;
 use machine::Machine;
 use machine::container::{cleanup, names as helper_names};
@@ -45,7 +45,7 @@ const ABANDONED_SECONDS: i64 = 3600;
 #[async_trait(?Send)]
 impl MemberManager for DockerNode {
     fn description(&self) -> String {
-        self.display_name()
+        format!("container \"{}\" on {}", self.container, self.engine.host())
     }
 
     fn set_run_id(&mut self, run: &str) {
@@ -113,7 +113,26 @@ impl MemberManager for DockerNode {
     async fn release(&self) -> Result<(), NodeError> {
         let containers = self.containers().await?;
         self.unlock_database(&containers).await?;
-        self.remove_abandoned_helpers().await?;
+        // Remove helper containers that killed processes left behind. Those of other runs may be in use, so
+        // they are removed only if they were created long ago and never started.
+        let filter = ListFilter {
+            all: true,
+            filters: vec![("label".to_owned(), helper_names::LABEL.to_owned())],
+        };
+        let now = Timestamp::now().as_second();
+        for helper in self.engine.list_containers(&filter).await? {
+            let is_of_this_run = helper["Labels"][helper_names::LABEL] == self.run_id.as_str();
+            let age_seconds = now - helper["Created"].as_i64().unwrap_or(now);
+            let is_abandoned = helper["State"] == "created" && age_seconds > ABANDONED_SECONDS;
+            if !is_of_this_run && !is_abandoned {
+                continue;
+            }
+            let is_used_by_this_process = strings(&helper["Names"])
+                .any(|name| cleanup::is_tracked(name.trim_start_matches('/')));
+            if !is_used_by_this_process && let Some(id) = helper["Id"].as_str() {
+                cleanup::remove_and_wait(&self.engine, id).await?;
+            }
+        }
         let Some(inspect) = containers.template().cloned() else {
             return Ok(());
         };
@@ -260,7 +279,7 @@ impl MemberManager for DockerNode {
         if state["Pid"] != 0 && data_mounts.any(|it| !it.volume.is_lasting()) {
             let sentence = format!(
                 "a stop would delete the tmpfs with the data of {}",
-                self.display_name()
+                self.description()
             );
             let remedy = "If you do not need that data, end the container with `docker kill`.";
             return Err(Refusal::new(RefusalId::DataMountPoint, sentence, remedy).into());
@@ -300,11 +319,8 @@ impl MemberManager for DockerNode {
     }
 
     async fn log(&self, lines: u32) -> Result<Vec<String>, NodeError> {
-        match self.engine.logs_tail(&self.container, lines, None).await {
-            Ok(lines) => Ok(lines.into_iter().map(|line| line.text).collect()),
-            Err(EngineError::NotFound { .. }) => Ok(Vec::new()),
-            Err(error) => Err(error.into()),
-        }
+        let lines = if_exists(self.engine.logs_tail(&self.container, lines, None).await)?;
+        Ok(lines.into_iter().flatten().map(|line| line.text).collect())
     }
 
     /// Lists the containers and data that runs have set aside, and the copies in `--aside-dir`.
@@ -420,30 +436,6 @@ impl DockerNode {
         let holders = [&containers.lock_holder, &containers.exited_lock_holder];
         for id in holders.into_iter().flatten() {
             cleanup::remove_and_wait(&self.engine, id).await?;
-        }
-        Ok(())
-    }
-
-    /// Removes helper containers that killed processes left behind. Those of other runs may be in use,
-    /// so they are removed only if they were created long ago and never started.
-    async fn remove_abandoned_helpers(&self) -> Result<(), NodeError> {
-        let filter = ListFilter {
-            all: true,
-            filters: vec![("label".to_owned(), helper_names::LABEL.to_owned())],
-        };
-        let now = Timestamp::now().as_second();
-        for helper in self.engine.list_containers(&filter).await? {
-            let is_of_this_run = helper["Labels"][helper_names::LABEL] == self.run_id.as_str();
-            let age_seconds = now - helper["Created"].as_i64().unwrap_or(now);
-            let is_abandoned = helper["State"] == "created" && age_seconds > ABANDONED_SECONDS;
-            if !is_of_this_run && !is_abandoned {
-                continue;
-            }
-            let is_used_by_this_process = strings(&helper["Names"])
-                .any(|name| cleanup::is_tracked(name.trim_start_matches('/')));
-            if !is_used_by_this_process && let Some(id) = helper["Id"].as_str() {
-                cleanup::remove_and_wait(&self.engine, id).await?;
-            }
         }
         Ok(())
     }

@@ -16,6 +16,7 @@ use serde_json::Value;
 use super::containers::{self, MemberContainers, strings};
 use super::mounts;
 use super::settings_file::{self, SettingsFile};
+use crate::MemberManager;
 use crate::data::{self, AsideDir, DataInspection, DataPaths};
 use crate::transport::Connections;
 use crate::transport::docker::{DockerRunner, HelperContainer};
@@ -64,12 +65,8 @@ impl DockerNode {
         }
     }
 
-    pub(super) fn display_name(&self) -> String {
-        format!("container \"{}\" on {}", self.container, self.engine.host())
-    }
-
     pub(super) fn unexpected(&self, why: impl std::fmt::Display) -> NodeError {
-        NodeError::unexpected(&self.display_name(), why)
+        NodeError::unexpected(&self.description(), why)
     }
 
     /// Call this whenever the member's data changes.
@@ -182,7 +179,7 @@ impl DockerNode {
         DockerRunner {
             engine: &self.engine,
             connections: &self.connections,
-            description: self.display_name(),
+            description: self.description(),
             container: &self.container,
             image: inspect["Image"].as_str().unwrap_or_default().to_owned(),
             search_path: path.unwrap_or_default().to_owned(),

@@ -32,7 +32,7 @@ impl DockerNode {
                     })
                 } else {
                     let why = "its config file cannot be edited";
-                    return Err(quota_refusal(&self.display_name(), why));
+                    return Err(quota_refusal(&self.description(), why));
                 }
             }
             None => QuotaChange::Container {
@@ -74,7 +74,7 @@ impl DockerNode {
         let is_created_by_this_run = is_old_kept && has_new_quota;
         if new_id.is_some() && !is_created_by_this_run {
             let why = "someone else has replaced or removed a container during this run";
-            return Err(quota_refusal(&self.display_name(), why));
+            return Err(quota_refusal(&self.description(), why));
         }
         if direction == Direction::Undo {
             self.stop_container(&template).await?;
@@ -86,7 +86,7 @@ impl DockerNode {
         }
         if new_id.is_none() {
             let source = self.fetch_source(&old.definition).await?;
-            let request = definition::request_with_quota(&source, bytes)
+            let request = definition::edited_request(&source, |words| words.set_quota(bytes))
                 .map_err(|error| self.unexpected(error))?;
             self.stop_container(&template).await?;
             if let Some(id) = template.current_id() {
@@ -109,7 +109,7 @@ impl DockerNode {
         let read_result = template.settings_file.as_ref();
         let file = read_result.and_then(|file| file.as_ref().ok());
         let current = file.map(|file| file.text.as_str());
-        let text = edit.target_content(direction, current, &self.display_name())?;
+        let text = edit.target_content(direction, current, &self.description())?;
         let mount = file.and_then(|file| file.helper_mount.as_ref());
         let (Some(text), Some((mount, path)), Some(id)) = (text, mount, template.current_id())
         else {

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use base::shell::{join, quote};
-use machine::systemd::{EtcdService, GUARD_DROP_IN, UnitError, Wrapper};
+use machine::systemd::{EtcdService, GUARD_DROP_IN, UnitError};
 
 use crate::command_line::{CommandLine, parse_flag};
 use crate::{JoinSettings, settings_text};
@@ -133,9 +133,18 @@ pub(super) fn join_files(
                 .chain([&copy])
                 .chain(&wrapper.arguments),
         );
+        // The script does what the wrapper does, and then runs `command` with these variables. `quote`
+        // can use a command substitution, with which the script could not be read back.
+        let literal = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
+        let mut text = wrapper.preamble.clone();
+        for (name, value) in &variables {
+            text += &format!("export {name}={}\n", literal(value));
+        }
+        let words = Vec::from_iter(command.map(|word| literal(word)));
+        let script = text + &format!("exec {}\n", words.join(" "));
         files.push(NewFile {
             permissions_from: Some(wrapper.path.clone()),
-            ..NewFile::new(copy, &join_script(wrapper, &variables, command))
+            ..NewFile::new(copy, &script)
         });
     } else {
         if !variables.is_empty() {
@@ -154,22 +163,6 @@ pub(super) fn join_files(
     }
     files.push(join_drop_in(unit, &directives));
     Ok(files)
-}
-
-/// Builds a script that does what the wrapper does, and then runs `command` with these variables.
-fn join_script<'a>(
-    wrapper: &Wrapper,
-    variables: &BTreeMap<&str, &str>,
-    command: impl Iterator<Item = &'a String>,
-) -> String {
-    // `quote` can use a command substitution, with which the script could not be read back.
-    let literal = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
-    let mut text = wrapper.preamble.clone();
-    for (name, value) in variables {
-        text += &format!("export {name}={}\n", literal(value));
-    }
-    let words = Vec::from_iter(command.map(|word| literal(word)));
-    text + &format!("exec {}\n", words.join(" "))
 }
 
 /// Builds the directives that replace the unit's command. The empty assignment discards the old one.
@@ -209,6 +202,8 @@ fn systemd_quote(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use machine::systemd::Wrapper;
+
     use super::*;
 
     #[test]

@@ -33,9 +33,6 @@ impl MemberManager for ServiceManager {
         self.control.runner.description.clone()
     }
 
-    /// Ignores the ID of the operation (the run), because nothing on the node is named after it.
-    fn set_run_id(&mut self, _: &str) {}
-
     async fn observe(&self) -> Result<NodeView, NodeError> {
         self.view().await
     }
@@ -54,7 +51,12 @@ impl MemberManager for ServiceManager {
         };
         let wal = quote(&service.paths.wal());
         let script = |wal_test: &str, problem: &str, commands: Vec<String>| {
-            let commands = [commands, self.start_commands()].concat().join("\n");
+            let start = vec![
+                join(["rm", "-f", &self.guard_path()]),
+                "systemctl daemon-reload".to_owned(),
+                join(["systemctl", "start", "--no-block", &self.control.name]),
+            ];
+            let commands = [commands, start].concat().join("\n");
             format!(
                 "#!/bin/sh\nset -e\n[ {wal_test} {wal} ] || {{ echo '{problem}' >&2; exit 1; }}\n{commands}\n"
             )
@@ -91,7 +93,10 @@ impl MemberManager for ServiceManager {
                 let service = self.ensure_stopped().await?;
                 // Configure a peer first. A server with no data and no peer creates a new cluster.
                 if let Program::Rancher(server) = &service.program {
-                    self.write_join_config(server).await?;
+                    // A removal needs no peer. The guard blocks the unit, and a join checks the settings before it
+                    // lifts that.
+                    let file = self.missing_join_config(server).await.unwrap_or_default();
+                    self.control.write(file.as_slice()).await?;
                 }
                 service.paths
             }
@@ -435,13 +440,5 @@ impl ServiceManager {
         let to = quote(&backup_manifest_path(server, stamp));
         (server.distribution == Distribution::Rke2)
             .then(|| format!("[ ! -e {from} ] || mv {from} {to}"))
-    }
-
-    fn start_commands(&self) -> Vec<String> {
-        vec![
-            join(["rm", "-f", &self.guard_path()]),
-            "systemctl daemon-reload".to_owned(),
-            join(["systemctl", "start", "--no-block", &self.control.name]),
-        ]
     }
 }

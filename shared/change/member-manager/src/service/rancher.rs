@@ -143,13 +143,6 @@ impl ServiceManager {
         matches!(connection, Ok(Ok(_))).then_some(hosts)
     }
 
-    pub(super) async fn write_join_config(&self, server: &RancherServer) -> Result<(), NodeError> {
-        let config = self.missing_join_config(server).await;
-        // A removal needs no peer. The guard blocks the unit, and a join checks the settings before it lifts that.
-        let file = config.unwrap_or_default();
-        self.control.write(file.as_slice()).await
-    }
-
     /// Stops RKE2's etcd, which outlives the unit. The kubelet has stopped, so nothing restarts it.
     /// etcd gets one grace period to exit after SIGTERM, and a second one after SIGKILL.
     pub(super) async fn stop_pod(&self, service: &Service) -> Result<(), NodeError> {

@@ -84,8 +84,6 @@ impl MemberManager for Replica {
         self.runner.description().to_owned()
     }
 
-    fn set_run_id(&mut self, _: &str) {}
-
     async fn observe(&self) -> Result<NodeView, NodeError> {
         self.view().await
     }
@@ -139,10 +137,8 @@ impl MemberManager for Replica {
 
     async fn run_joining_etcd(&self, join: &JoinSettings) -> Result<(), NodeError> {
         // Connect first, because a connection ends with the pod whose state is checked below.
-        let (program, machine) = (
-            self.runner.find_program(self.program()).await?,
-            self.runner.machine().await?,
-        );
+        let program = self.runner.find_program(self.program()).await?;
+        let machine = self.runner.machine().await?;
         let state = self.state().await?;
         self.check_stopped(&state)?;
         let mut flags = settings(&state).flags;

@@ -109,14 +109,22 @@ impl Replica {
             true => self.read_log(1000).await.unwrap_or_default(),
             false => Vec::new(),
         };
-        let (log, pending_start) = (
-            log.iter().map(String::as_str),
-            self.start_delay(&state).await,
-        );
+        let log = log.iter().map(String::as_str);
+        let pending_start = self.start_delay(&state).await;
         let note = "The files are read through an ephemeral container, which stays in the pod's specification.";
         Ok(NodeView {
             place: runner.description().to_owned(),
-            wording: self.wording(),
+            wording: NodeWording {
+                process: "pod".to_owned(),
+                change_image: "set `image` in the StatefulSet or its chart".to_owned(),
+                rejoin_advice: "let the StatefulSet create its pod".to_owned(),
+                certificates: "Renew them in the Secret that the pod mounts.".to_owned(),
+                not_started_advice: "check the events of the pod".to_owned(),
+                recreate: Some(format!(
+                    "Run a temporary etcd in {} until it has the data, and then start the pod's own container. The StatefulSet is not changed.",
+                    runner.description()
+                )),
+            },
             runtime,
             runtime_text: match &pending_start {
                 Some(text) if runtime == RuntimeState::Stopped => text.clone(),
@@ -182,19 +190,5 @@ impl Replica {
         .await;
         (!etcd.launcher.has_reached_etcd(&log.unwrap_or_default()))
             .then(|| "waiting for the image's start script".to_owned())
-    }
-
-    fn wording(&self) -> NodeWording {
-        NodeWording {
-            process: "pod".to_owned(),
-            change_image: "set `image` in the StatefulSet or its chart".to_owned(),
-            rejoin_advice: "let the StatefulSet create its pod".to_owned(),
-            certificates: "Renew them in the Secret that the pod mounts.".to_owned(),
-            not_started_advice: "check the events of the pod".to_owned(),
-            recreate: Some(format!(
-                "Run a temporary etcd in {} until it has the data, and then start the pod's own container. The StatefulSet is not changed.",
-                self.runner.description()
-            )),
-        }
     }
 }

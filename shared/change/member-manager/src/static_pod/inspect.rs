@@ -13,6 +13,7 @@ use super::manifest_edit::edit_manifest;
 use super::manifest_files::Manifests;
 use super::names;
 use super::node::StaticPodNode;
+use crate::MemberManager;
 use crate::command_line::flags_to_remove;
 use crate::data::{self, DataInspection};
 use crate::runtime::{restarted_recently, runtime_state, runtime_text};
@@ -36,7 +37,7 @@ impl StaticPodNode {
         let pod = pod?;
         let (runtime, runtime_text) = state(&manifests, pod.as_ref());
         let mut view = NodeView {
-            place: self.display_name(),
+            place: self.description(),
             wording: wording(),
             runtime,
             runtime_text,

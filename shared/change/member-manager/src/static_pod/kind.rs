@@ -193,7 +193,15 @@ async fn open_through_api(
     // The mirror pod, the kubelet's copy of the static pod in the API, names the image and the volumes.
     let mirror = observer.get().await?;
     let mirror = mirror.and_then(|pod| Manifest::from_pod(pod, /* text */ String::new()));
-    let image = helper_image(request, mirror.as_ref()).ok_or_else(|| {
+    // Prefer the user's image for the helper pods, and then one that the node already has.
+    let mut members = request.observation.members.iter();
+    let chosen = request.settings.helper_image.clone();
+    let image = chosen
+        .or_else(|| mirror.as_ref()?.image().map(str::to_owned))
+        .or_else(|| request.process?.image.clone())
+        // The pod is gone, but the other control-plane nodes run the same image.
+        .or_else(|| members.find_map(|member| member.process.as_ref()?.image.clone()));
+    let image = image.ok_or_else(|| {
         ShownError::usage("no image is known to be present on that node").with_hint(
             "name one with `--helper-image IMAGE` (any image works, even one without a shell)",
         )
@@ -221,17 +229,6 @@ async fn open_through_api(
     let (runner, observer) = (Box::new(runner), Box::new(observer));
     let opened = StaticPodNode::new(&node.name, runner, observer, request.aside_dir);
     Ok(opened)
-}
-
-/// Chooses the image of the helper pods: the user's, or else one that the node already has.
-fn helper_image(request: &NodeRequest<'_>, mirror: Option<&Manifest>) -> Option<String> {
-    let mut members = request.observation.members.iter();
-    let chosen = request.settings.helper_image.clone();
-    chosen
-        .or_else(|| mirror?.image().map(str::to_owned))
-        .or_else(|| request.process?.image.clone())
-        // The pod is gone, but the other control-plane nodes run the same image.
-        .or_else(|| members.find_map(|member| member.process.as_ref()?.image.clone()))
 }
 
 /// `why` is the message of the node's Ready condition. `removal` is the command to remove a member.

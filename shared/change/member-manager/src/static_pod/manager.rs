@@ -40,7 +40,7 @@ const UNLOCK_DEADLINE: Duration = Duration::from_secs(20);
 #[async_trait(?Send)]
 impl MemberManager for StaticPodNode {
     fn description(&self) -> String {
-        self.display_name()
+        format!("static pod \"etcd\" on node {}", self.node)
     }
 
     /// Adopts the ID of an interrupted operation (a run), so that `release` removes its helper pods.
@@ -183,20 +183,14 @@ impl MemberManager for StaticPodNode {
         }
         let stopped = names::stopped_manifest_path();
         let backup = names::backup_manifest_path(&base::stamp::stamp(jiff::Timestamp::now()));
+        let rename = |from: &str, to: &str| self.runner.execute(Command::rename(from, to));
         // The new manifest is the stopped one if it was ever started, and otherwise still staged.
         if manifests.stopped.is_some() {
-            self.runner
-                .execute(Command::rename(&stopped, &backup))
-                .await?;
+            rename(&stopped, &backup).await?;
         } else if manifests.staged.is_some() {
-            let staged = names::staged_manifest_path();
-            self.runner
-                .execute(Command::rename(&staged, &backup))
-                .await?;
+            rename(&names::staged_manifest_path(), &backup).await?;
         }
-        self.runner
-            .execute(Command::rename(&original, &stopped))
-            .await
+        rename(&original, &stopped).await
     }
 
     /// Unlocks the database, and moves the stopped manifest back if it was active before the run.
@@ -365,25 +359,21 @@ impl StaticPodNode {
             }
             let planned = self.cache.borrow().initial_manifest.clone();
             if planned.is_some_and(|planned| planned != manifest.text) {
-                return Err(self.manifest_edited_refusal(file));
+                return Err(Self::refused(
+                    RefusalId::ManifestEdited,
+                    format!(
+                        "{}: someone has changed \"{}\" since the plan was made",
+                        self.description(),
+                        names::active_manifest_path(file)
+                    ),
+                    "review the change, then run the command again to get a new plan",
+                ));
             }
             let from = names::active_manifest_path(file);
             let to = names::stopped_manifest_path();
             self.move_manifest(&from, &to).await?;
         }
         Ok(())
-    }
-
-    fn manifest_edited_refusal(&self, file: &str) -> NodeError {
-        Self::refused(
-            RefusalId::ManifestEdited,
-            format!(
-                "{}: someone has changed \"{}\" since the plan was made",
-                self.display_name(),
-                names::active_manifest_path(file)
-            ),
-            "review the change, then run the command again to get a new plan",
-        )
     }
 
     /// Waits until the pod is gone, and then up to `UNLOCK_DEADLINE` for etcd to unlock the database. If this
@@ -414,7 +404,7 @@ impl StaticPodNode {
             RefusalId::KubeletSilent,
             format!(
                 "{} is still there {} s after its manifest was taken out of {}",
-                self.display_name(),
+                self.description(),
                 STOP_DEADLINE.as_secs(),
                 names::MANIFEST_DIR
             ),

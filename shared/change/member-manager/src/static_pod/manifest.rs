@@ -57,10 +57,6 @@ impl Manifest {
         diagnosis::quota::parse_size(&limits.get("memory")?.0)
     }
 
-    pub fn container_name(&self) -> &str {
-        &self.etcd.container
-    }
-
     pub fn etcd_binary(&self) -> String {
         let words = self.command_line();
         let mut all = words.entrypoint.iter().chain(&words.command);

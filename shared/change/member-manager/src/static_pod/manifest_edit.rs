@@ -61,7 +61,7 @@ fn with_command_line(mut value: Value, manifest: &Manifest, words: &CommandLine)
     let etcd_container = containers
         .into_iter()
         .flatten()
-        .find(|container| container["name"].as_str() == Some(manifest.container_name()));
+        .find(|container| container["name"].as_str() == Some(&manifest.etcd().container));
     let Some(container) = etcd_container.and_then(Value::as_object_mut) else {
         return value;
     };

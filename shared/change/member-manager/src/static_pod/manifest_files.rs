@@ -85,7 +85,15 @@ pub async fn read(runner: &dyn HelperRunner) -> Result<Manifests, NodeError> {
             Outcome::Stat(stat) => {
                 let is_node_mount = stat.mount_point == Some(true) && !runner.has_separate_mounts();
                 if stat.kind != Kind::Folder || is_node_mount {
-                    obstacles.push(unusable_directory(member_label, stat.kind));
+                    let what = match stat.kind {
+                        Kind::Absent => "is not there",
+                        Kind::Folder => "is a mount point: a manifest cannot be renamed out of it",
+                        _ => "is not a plain directory",
+                    };
+                    let sentence = format!("{member_label}: {} {what}", names::MANIFEST_DIR);
+                    let remedy =
+                        "make the kubelet's `staticPodPath` a plain directory, as kubeadm does";
+                    obstacles.push(Obstacle::new(RefusalId::ManifestFolder, sentence, remedy));
                 }
             }
             Outcome::Entry(stat) if stat.kind == Kind::Symlink => {
@@ -210,9 +218,15 @@ fn classify_files(manifests: &mut Manifests, member_label: &str, texts: Vec<(Str
         });
     }
     if manifests.stopped.is_some() && !manifests.active.is_empty() {
-        manifests
-            .obstacles
-            .push(added_manifest_obstacle(member_label));
+        // Someone added a manifest while the tool kept the member stopped.
+        let sentence = format!(
+            "{member_label}: someone has put a manifest into {} while \"{}\" is kept from running",
+            names::MANIFEST_DIR,
+            names::stopped_manifest_path()
+        );
+        let remedy = "decide which of the two is right and move the other one away, then resume";
+        let obstacle = Obstacle::new(RefusalId::ManifestEdited, sentence, remedy);
+        manifests.obstacles.push(obstacle);
     }
 }
 
@@ -233,44 +247,13 @@ fn retain_member_manifests(manifests: &mut Manifests) {
     }
 }
 
-/// Someone added a manifest while the tool kept the member stopped.
-fn added_manifest_obstacle(member_label: &str) -> Obstacle {
-    Obstacle {
-        refusal: RefusalId::ManifestEdited,
-        sentence: format!(
-            "{member_label}: someone has put a manifest into {} while \"{}\" is kept from running",
-            names::MANIFEST_DIR,
-            names::stopped_manifest_path()
-        ),
-        remedy: "decide which of the two is right and move the other one away, then resume"
-            .to_owned(),
-    }
-}
-
 /// The kubelet follows symbolic links (k8s pkg/kubelet/config/file.go). A moved link may break, and its
 /// target may be outside the helper's mounts.
 fn symlink_obstacle(member_label: &str, path: &str) -> Obstacle {
-    Obstacle {
-        refusal: RefusalId::ManifestFolder,
-        sentence: format!("{member_label}: \"{path}\" is a symbolic link"),
-        remedy:
-            "put the file itself in its place, as kubeadm does, or move the link to another directory \
-                 where it is not the manifest that runs"
-                .to_owned(),
-    }
-}
-
-fn unusable_directory(member_label: &str, kind: Kind) -> Obstacle {
-    let what = match kind {
-        Kind::Absent => "is not there",
-        Kind::Folder => "is a mount point: a manifest cannot be renamed out of it",
-        _ => "is not a plain directory",
-    };
-    Obstacle {
-        refusal: RefusalId::ManifestFolder,
-        sentence: format!("{member_label}: {} {what}", names::MANIFEST_DIR),
-        remedy: "make the kubelet's `staticPodPath` a plain directory, as kubeadm does".to_owned(),
-    }
+    let sentence = format!("{member_label}: \"{path}\" is a symbolic link");
+    let remedy = "put the file itself in its place, as kubeadm does, or move the link to another directory \
+                  where it is not the manifest that runs";
+    Obstacle::new(RefusalId::ManifestFolder, sentence, remedy)
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use super::manifest::Manifest;
 use super::manifest_files::{Manifests, read_files};
 use super::names;
 use super::node::StaticPodNode;
+use crate::MemberManager;
 use crate::NodeError;
 
 impl StaticPodNode {
@@ -29,7 +30,7 @@ impl StaticPodNode {
             );
             let sentence = format!(
                 "{}: its manifest was moved, and may be {}",
-                self.display_name(),
+                self.description(),
                 paths.join(" or ")
             );
             let remedy = format!(

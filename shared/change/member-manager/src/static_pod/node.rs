@@ -3,6 +3,7 @@
 //! The member manager for a static pod. Its `runner` executes the node helper for file operations, and its
 //! `observer` reports the pod's state. Both work either on the machine or through the Kubernetes API.
 
+use crate::MemberManager;
 use crate::data::DataPaths;
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -61,12 +62,8 @@ impl StaticPodNode {
         }
     }
 
-    pub(super) fn display_name(&self) -> String {
-        format!("static pod \"etcd\" on node {}", self.node)
-    }
-
     pub(super) fn unexpected(&self, why: impl std::fmt::Display) -> NodeError {
-        NodeError::unexpected(&self.display_name(), why)
+        NodeError::unexpected(&self.description(), why)
     }
 
     pub(super) fn refused(id: RefusalId, sentence: String, remedy: &str) -> NodeError {

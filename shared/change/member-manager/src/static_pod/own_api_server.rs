@@ -153,7 +153,17 @@ pub async fn obstacle(
     }
     let port = local.port;
     if let Some(kubelet_server) = node_servers.kubelet_server_if_dependent(target).await {
-        return Some(kubelet_obstacle(kubelet_server, target));
+        let name = &target.name;
+        return Some(Obstacle {
+            refusal: RefusalId::OwnApiServer,
+            sentence: format!(
+                "the kubelet of node {name} uses the API server on the same node ({kubelet_server}), which fails \
+             with the etcd member, so no helper pod can run there"
+            ),
+            remedy: format!(
+                "add `--ssh 'USER@{{address}}'`, or run this command on node {name} with `--via local`"
+            ),
+        });
     }
     let resolved = resolve_host(tool_server, /* hosts_file */ "").await;
     let is_client_on_node = machine_name().eq_ignore_ascii_case(&target.name);
@@ -237,20 +247,6 @@ fn lookup_in_hosts_file(hosts_file: &str, name: &str) -> Vec<IpAddr> {
         has_name.then_some(address)
     };
     lines.filter_map(matching_address).collect()
-}
-
-fn kubelet_obstacle(server: &str, target: &NodeObservation) -> Obstacle {
-    let name = &target.name;
-    Obstacle {
-        refusal: RefusalId::OwnApiServer,
-        sentence: format!(
-            "the kubelet of node {name} uses the API server on the same node ({server}), which fails \
-             with the etcd member, so no helper pod can run there"
-        ),
-        remedy: format!(
-            "add `--ssh 'USER@{{address}}'`, or run this command on node {name} with `--via local`"
-        ),
-    }
 }
 
 /// Explains that the user's kubeconfig points at the target's API server, and suggests others.

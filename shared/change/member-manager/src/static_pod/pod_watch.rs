@@ -12,7 +12,7 @@ use base::error::ShownError;
 use k8s_openapi::api::core::v1::{Node, Pod};
 use kube::Api;
 use kubernetes::helper_pod::{remove_for_run, with_retries};
-use kubernetes::pods::{ContainerRef, log_with_previous};
+use kubernetes::pods::log_with_previous;
 use kubernetes::{EtcdPod, KubeError, KubeTarget, etcd_pod};
 use model::NodeObservation;
 
@@ -107,12 +107,7 @@ impl PodObserver for MirrorPodObserver {
         let Some(pod) = self.pod().await? else {
             return Ok(Vec::new());
         };
-        let container = ContainerRef {
-            namespace: &pod.namespace,
-            pod: &pod.name,
-            container: &pod.container,
-        };
-        let log = log_with_previous(&self.api, &container, lines, LOG_TIMEOUT).await;
+        let log = log_with_previous(&self.api, &pod.container_ref(), lines, LOG_TIMEOUT).await;
         log.map_err(access_error)
     }
 

@@ -16,7 +16,7 @@ use super::node::StaticPodNode;
 use super::own_api_server::ApiServers;
 use super::pod_watch::PodObserver;
 use crate::command_line::has_join_settings;
-use crate::transport::{HelperRunner, lock_holders};
+use crate::transport::HelperRunner;
 use crate::view::Obstacle;
 use crate::{JoinSettings, MemberDefinition, MemberManager as _, NodeError, WaitFor};
 
@@ -178,14 +178,6 @@ impl HelperRunner for TestRunner {
             self.disk.is_database_locked.set(true);
         }
         Ok(output)
-    }
-
-    async fn is_database_locked_by_us(&self) -> Result<bool, NodeError> {
-        lock_holders::any_running(self).await
-    }
-
-    async fn stop_lock_holder(&self) -> Result<(), NodeError> {
-        lock_holders::kill_all(self).await
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use docker_client::{Engine, EngineError};
+use docker_client::{Engine, EngineError, if_exists};
 use machine::Machine;
 use machine::container::{HelperSpec, Lifetime, Reach, StartError, cleanup, names};
 use node_helper::{Command, Outcome};
@@ -90,16 +90,22 @@ impl HelperRunner for DockerRunner<'_> {
             created => created?,
         };
         self.engine.start_container(&id).await?;
-        self.holder_result(&holder).await
+        for _ in 0..HOLDER_POLLS {
+            let lines = self.engine.logs_tail(&holder, /* lines */ 10, None).await?;
+            let text = Vec::from_iter(lines.into_iter().map(|line| line.text)).join("\n");
+            let output = node_helper::parse(&text).map_err(|error| self.unexpected(error))?;
+            if !output.is_empty() {
+                return Ok(output);
+            }
+            tokio::time::sleep(HOLDER_PAUSE).await;
+        }
+        Err(self.unexpected("the holder of the database's lock did not start"))
     }
 
     async fn is_database_locked_by_us(&self) -> Result<bool, NodeError> {
         let holder = names::lock_holder_name(self.container);
-        match self.engine.inspect_container(&holder).await {
-            Ok(inspect) => Ok(inspect["State"]["Running"].as_bool() == Some(true)),
-            Err(EngineError::NotFound { .. }) => Ok(false),
-            Err(error) => Err(error.into()),
-        }
+        let inspect = if_exists(self.engine.inspect_container(&holder).await)?;
+        Ok(inspect.is_some_and(|it| it["State"]["Running"] == true))
     }
 
     async fn stop_lock_holder(&self) -> Result<(), NodeError> {
@@ -120,19 +126,6 @@ impl DockerRunner<'_> {
         let (helper, machine) = self.start_agent(&REQUEST_AGENT_ARGS).await?;
         self.connections.put(helper, machine);
         Ok(())
-    }
-
-    async fn holder_result(&self, holder: &str) -> Result<Vec<Outcome>, NodeError> {
-        for _ in 0..HOLDER_POLLS {
-            let lines = self.engine.logs_tail(holder, /* lines */ 10, None).await?;
-            let text = Vec::from_iter(lines.into_iter().map(|line| line.text)).join("\n");
-            let output = node_helper::parse(&text).map_err(|error| self.unexpected(error))?;
-            if !output.is_empty() {
-                return Ok(output);
-            }
-            tokio::time::sleep(HOLDER_PAUSE).await;
-        }
-        Err(self.unexpected("the holder of the database's lock did not start"))
     }
 
     /// Sends a request to an idle helper container that `is_suitable`, or else to a new one.

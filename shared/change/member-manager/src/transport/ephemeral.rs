@@ -12,7 +12,7 @@ use planner::{Refusal, RefusalId};
 use tokio::sync::Mutex;
 
 use super::machine::{REQUEST_AGENT_ARGS, candidates};
-use super::{Connections, HelperRunner, MachineRunner, lock_holders};
+use super::{Connections, HelperRunner, MachineRunner};
 use crate::NodeError;
 
 const CANNOT_START_REMEDY: &str = "Make that image or object available again, and do not restart the pod until \
@@ -132,13 +132,5 @@ impl HelperRunner for EphemeralRunner {
             .await?
             .start_lock_holder(database)
             .await
-    }
-
-    async fn is_database_locked_by_us(&self) -> Result<bool, NodeError> {
-        lock_holders::any_running(self).await
-    }
-
-    async fn stop_lock_holder(&self) -> Result<(), NodeError> {
-        lock_holders::kill_all(self).await
     }
 }

@@ -7,9 +7,6 @@ use kubernetes::helper_pod::PROGRAM;
 use machine::HELPER_NAME;
 use node_helper::{Command, Outcome};
 
-use super::runner::HelperRunner;
-use crate::NodeError;
-
 /// The helper's process name in a pod and on a machine.
 pub const PROCESS_NAMES: [&str; 2] = [PROGRAM, HELPER_NAME];
 
@@ -23,13 +20,7 @@ pub(crate) fn any_found(lines: &[Outcome]) -> bool {
     lines.iter().any(found)
 }
 
-pub async fn any_running(runner: &dyn HelperRunner) -> Result<bool, NodeError> {
-    Ok(any_found(&runner.query(count()).await?))
-}
-
 /// Kills all lock holders and waits until they have exited.
-pub async fn kill_all(runner: &dyn HelperRunner) -> Result<(), NodeError> {
-    runner
-        .execute(Command::end_holders(PROGRAM, HELPER_NAME))
-        .await
+pub(crate) fn kill_all() -> Command {
+    Command::end_holders(PROGRAM, HELPER_NAME)
 }

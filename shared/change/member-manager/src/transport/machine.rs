@@ -11,7 +11,6 @@ use async_trait::async_trait;
 use machine::{CommandOutput, Machine};
 use node_helper::{Command, Outcome};
 
-use super::lock_holders;
 use super::runner::HelperRunner;
 use crate::NodeError;
 
@@ -132,14 +131,6 @@ impl HelperRunner for MachineRunner {
                 .with_deadline(self.machine.detach_helper(&Command::lock(database).words()))
                 .await?,
         )
-    }
-
-    async fn is_database_locked_by_us(&self) -> Result<bool, NodeError> {
-        lock_holders::any_running(self).await
-    }
-
-    async fn stop_lock_holder(&self) -> Result<(), NodeError> {
-        lock_holders::kill_all(self).await
     }
 }
 

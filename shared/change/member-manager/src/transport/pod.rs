@@ -149,7 +149,11 @@ impl HelperRunner for PodRunner {
     }
 
     async fn send(&self, command: Command) -> Result<Vec<Outcome>, NodeError> {
-        let (runner, output) = if is_repeatable(&command.words()) {
+        // `--` separates the helper's commands. Each of them must be safe to repeat.
+        let args = command.words();
+        let mut names = args.split(|word| *word == "--").map(|words| words.first());
+        let is_repeatable = names.all(|name| name.is_some_and(|name| REPEATABLE.contains(name)));
+        let (runner, output) = if is_repeatable {
             self.send_with_retries(&command).await?
         } else {
             // A change is sent only once, so first make sure that the connection still works.
@@ -206,12 +210,8 @@ impl HelperRunner for PodRunner {
         }
     }
 
-    async fn is_database_locked_by_us(&self) -> Result<bool, NodeError> {
-        lock_holders::any_running(self).await
-    }
-
     async fn stop_lock_holder(&self) -> Result<(), NodeError> {
-        lock_holders::kill_all(self).await?;
+        self.execute(lock_holders::kill_all()).await?;
         // The Pod object remains after its process has exited.
         let holder = self.lock_holder_name();
         Ok(HelperPod::remove_named(&self.api, NAMESPACE, &holder, &self.node).await?)
@@ -234,12 +234,6 @@ pub fn add_mount_dirs(mounted: &mut BTreeSet<String>, folders: &[String]) {
             mounted.insert(folder.clone());
         }
     }
-}
-
-/// Whether every helper command in `args`, where `--` separates them, is safe to repeat.
-fn is_repeatable(args: &[&str]) -> bool {
-    let mut names = args.split(|word| *word == "--").map(|words| words.first());
-    names.all(|name| name.is_some_and(|name| REPEATABLE.contains(name)))
 }
 
 /// Returns the refusal to report if this error occurs before the operation has changed anything.

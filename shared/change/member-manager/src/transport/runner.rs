@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use machine::Machine;
 use node_helper::{Command, Kind, Outcome};
 
+use super::lock_holders;
 use crate::NodeError;
 
 /// Runs the node helper where a member's files are: in a container, in a pod, or directly on a machine.
@@ -78,9 +79,14 @@ pub trait HelperRunner {
     async fn start_lock_holder(&self, database: &str) -> Result<Vec<Outcome>, NodeError>;
 
     /// Whether a lock holder is running, even one that an earlier process started.
-    async fn is_database_locked_by_us(&self) -> Result<bool, NodeError>;
+    async fn is_database_locked_by_us(&self) -> Result<bool, NodeError> {
+        let lines = self.query(lock_holders::count()).await?;
+        Ok(lock_holders::any_found(&lines))
+    }
 
-    async fn stop_lock_holder(&self) -> Result<(), NodeError>;
+    async fn stop_lock_holder(&self) -> Result<(), NodeError> {
+        self.execute(lock_holders::kill_all()).await
+    }
 }
 
 /// Converts the first failure in the helper's output to an error.

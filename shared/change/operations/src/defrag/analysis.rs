@@ -45,10 +45,8 @@ impl Step<Defrag> for Analyze {
         match report {
             Ok(mut report) => {
                 // A snapshot does not tell where it came from.
-                let (settings, via) = (
-                    context.cluster.settings(),
-                    defrag.context.observation.access.via,
-                );
+                let settings = context.cluster.settings();
+                let via = defrag.context.observation.access.via;
                 report.context = cluster::top::context_that_was_read(settings, via);
                 let contents = report.contents(&context.options.access_flags);
                 // Print this now, because there is no final report if a later step fails.

@@ -6,8 +6,7 @@
 use async_trait::async_trait;
 use base::error::ShownError;
 use cluster::target;
-use diagnosis::blockers::Candidate;
-use diagnosis::view::{ClusterView, MemberView, Target};
+use diagnosis::view::{ClusterView, MemberView};
 use engine::journal::{Outcome, Run};
 use engine::{
     Cluster, Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary,
@@ -116,7 +115,17 @@ impl Defrag {
         let selected = if resumes_quota_change && named_member.is_none() {
             Vec::new()
         } else {
-            select_members(&view, named_member)
+            // Select the voters that are worth defragmenting, the leader last.
+            let has_alarm = view.has_nospace_alarm();
+            let mut voters = Vec::from_iter(view.voters());
+            voters.retain(|voter| match named_member {
+                Some(id) if id != voter.id() => false,
+                // A named member is selected once a tenth of its file is free. `needs_defrag` is stricter.
+                Some(_) => has_alarm || voter.may_shrink() || voter.is_at_quota(),
+                None => has_alarm || voter.needs_defrag(),
+            });
+            voters.sort_by_key(|voter| voter.leader() == Some(voter.id()));
+            voters
         };
         let selected = join_all(selected.into_iter().map(async |member| SelectedMember {
             id: member.id(),
@@ -212,23 +221,6 @@ impl Defrag {
     }
 }
 
-/// Returns the voters that are worth defragmenting, the leader last.
-fn select_members<'v, 'a>(
-    view: &'v ClusterView<'a>,
-    named: Option<MemberId>,
-) -> Vec<&'v MemberView<'a>> {
-    let has_alarm = view.has_nospace_alarm();
-    let mut voters = Vec::from_iter(view.voters());
-    voters.retain(|voter| match named {
-        Some(id) if id != voter.id() => false,
-        // A named member is selected once a tenth of its file is free. `needs_defrag` is stricter.
-        Some(_) => has_alarm || voter.may_shrink() || voter.is_at_quota(),
-        None => has_alarm || voter.needs_defrag(),
-    });
-    voters.sort_by_key(|voter| voter.leader() == Some(voter.id()));
-    voters
-}
-
 /// Observes the cluster for a quota change, without a helper pod. The members' data is compared
 /// unless a NOSPACE alarm is active, or only the pods' etcdctl reaches them.
 async fn connect_for_quota(
@@ -305,7 +297,7 @@ impl Operation for Defrag {
             steps.push(Box::new(Compact));
         }
         for (position, member) in self.selected.iter().enumerate() {
-            // `select_members` sorts the leader last.
+            // The members are sorted with the leader last.
             let may_lead = position + 1 == self.selected.len();
             // In a quota change, `Defragment` and `RaiseQuota` move the leadership themselves.
             if may_lead && !self.raises_quota() {
@@ -388,10 +380,6 @@ impl ClusterOperation for Defrag {
             self.context.observe(/* with_hashes */ true).await?;
         }
         Ok(())
-    }
-
-    fn candidate(&self) -> Candidate<'_> {
-        Candidate::new(self.context.view(), Target::default())
     }
 
     /// Returns the reasons not to continue. A member that is restarting for a new quota is expected to be

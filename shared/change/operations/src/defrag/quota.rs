@@ -52,9 +52,8 @@ impl Step<Defrag> for RaiseQuota {
         let checked = defrag.checked_changes.iter().map(|checked| &checked.change);
         let mut changes = checked.chain(&defrag.quota.changes);
         let change = changes.find(|change| change.member.id == self.0.id);
-        let location = change.map_or_else(String::new, |planned| {
-            format!(" in {}", planned.change.location())
-        });
+        let location =
+            change.map_or_default(|planned| format!(" in {}", planned.change.location()));
         let (name, quota) = (&self.0.target.name, format_size(defrag.quota.bytes));
         let effect = format!(
             "Set the quota of {name} to {quota}{location}, restart it, and wait until it has caught up."

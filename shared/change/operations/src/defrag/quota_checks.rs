@@ -142,10 +142,8 @@ impl Defrag {
         voter: &Voter,
         node: &ReachedNode,
     ) -> Result<NodeView, Failure> {
-        let (node_view, view) = (
-            self.check_safe_to_start(voter, node).await?,
-            self.context.view(),
-        );
+        let node_view = self.check_safe_to_start(voter, node).await?;
+        let view = self.context.view();
         let checked =
             restart::check_return(&self.context, &view, &voter.target, node, &node_view).await;
         let mut refusals = match checked.map_err(Self::to_quota_refusal) {
@@ -177,10 +175,8 @@ impl Defrag {
         voter: &Voter,
         node: &ReachedNode,
     ) -> Result<CheckedChange, Failure> {
-        let (node_view, view) = (
-            self.check_safe_to_restart(voter, node).await?,
-            self.context.view(),
-        );
+        let node_view = self.check_safe_to_restart(voter, node).await?;
+        let view = self.context.view();
         let running_quota = view.member(voter.id).and_then(MemberView::reported_quota);
         let configured_quota = configured_bytes(&node_view.settings);
         let Some(old_bytes) = running_quota.filter(|bytes| Some(*bytes) == configured_quota) else {

@@ -27,7 +27,19 @@ impl Defrag {
     pub(super) fn describe_plan(&self) -> Summary {
         let (view, cluster) = (self.context.view(), self.context.run().cluster);
         let refusals = self.refusals();
-        let members = Vec::from_iter(view.voters().map(|member| self.plan_json(member)));
+        let members = Vec::from_iter(view.voters().map(|member| {
+            let if_responding = |value: u64| member.observed.status.value().map(|_| value);
+            json!({
+                "name": member.label(),
+                "id": member.id(),
+                "is_selected": self.find_selected(member).is_some(),
+                "size_bytes": if_responding(member.database_bytes()),
+                "quota_bytes": member.quota_bytes(),
+                "expected_gain_bytes": if_responding(reclaimable_bytes(member)),
+                "expected_pause_seconds": if_responding(member.expected_defrag_pause().as_secs()),
+                "disk_free_bytes": self.free_bytes(member),
+            })
+        }));
         let alarm = ("alarm", "NOSPACE, so etcd rejects writes".to_owned());
         Summary {
             differences: Vec::new(),
@@ -85,20 +97,6 @@ impl Defrag {
             format!("{gain_prefix}{}", format_size(reclaimable_bytes(member))),
             pause,
         ]
-    }
-
-    fn plan_json(&self, member: &MemberView<'_>) -> serde_json::Value {
-        let if_responding = |value: u64| member.observed.status.value().map(|_| value);
-        json!({
-            "name": member.label(),
-            "id": member.id(),
-            "is_selected": self.find_selected(member).is_some(),
-            "size_bytes": if_responding(member.database_bytes()),
-            "quota_bytes": member.quota_bytes(),
-            "expected_gain_bytes": if_responding(reclaimable_bytes(member)),
-            "expected_pause_seconds": if_responding(member.expected_defrag_pause().as_secs()),
-            "disk_free_bytes": self.free_bytes(member),
-        })
     }
 
     /// Lists the plan's notes on risks and skipped safeguards. A "pause" is the time in which a

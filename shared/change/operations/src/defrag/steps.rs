@@ -76,11 +76,11 @@ impl Step<Defrag> for Defragment {
     /// alone do not prove it, because a member reports too little free space after a compaction. The step is
     /// also skipped for a member that only needs the new quota.
     fn is_done(&self, defrag: &Defrag) -> bool {
-        let (view, done) = (defrag.context.view(), defrag.context.run().done);
+        let view = defrag.context.view();
         let is_small = view
             .member(self.0.id)
             .is_some_and(|m| !m.may_shrink() && !m.is_nearly_full());
-        (is_small && done.contains(&(StepId::Defragment, self.member())))
+        (is_small && defrag.context.has_done(StepId::Defragment, self.member()))
             || defrag.only_needs_quota(self.0.id)
     }
 

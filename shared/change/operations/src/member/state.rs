@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use base::list::add_new;
 use diagnosis::blockers::Candidate;
 use diagnosis::report::MemberHealth;
 use diagnosis::rules::Commands;
@@ -134,11 +135,7 @@ impl TargetState {
             .is_some_and(|id| self.view().member(id).is_none());
         self.was_removed_by_others =
             is_unlisted && run.furthest.is_some_and(|step| step < StepId::Remove);
-        for survivor in &run.survivors {
-            if !self.planned_survivors.contains(survivor) {
-                self.planned_survivors.push(survivor.clone());
-            }
-        }
+        add_new(&mut self.planned_survivors, run.survivors.iter().cloned());
         self.unfinished_run = Some(UnfinishedRun::from_run(run));
         self.foreign_lock.take_if(|holder| holder.run == run.run);
     }
@@ -312,17 +309,14 @@ impl TargetState {
             // it was re-created and holds only the new member's data.
             return self.has_join_settings();
         }
-        self.data_matches_entry() && !self.has_crashed()
-    }
-
-    /// Whether the process crash-loops, or has exhausted a restart policy such as `on-failure:5`.
-    fn has_crashed(&self) -> bool {
+        // A process has crashed if it crash-loops, or has exhausted a restart policy such as `on-failure:5`.
         let line = self.node.exit_log_line.as_deref();
-        match self.node.runtime {
+        let has_crashed = match self.node.runtime {
             RuntimeState::CrashLooping => true,
             RuntimeState::Stopped => line.is_some_and(|line| fatal_line([line]).is_some()),
             _ => false,
-        }
+        };
+        self.data_matches_entry() && !has_crashed
     }
 
     /// Whether the entry is the one that this run added, rather than the one it set out to remove.

@@ -234,12 +234,9 @@ impl MemberFiles {
                 wal_dir: self.directory.join("wal"),
             },
             Part::Both => workspace.paths.location(),
-            Part::Database => Location::Path(
-                self.listing
-                    .get_key_value("snap/db")
-                    .map(path)
-                    .unwrap_or_default(),
-            ),
+            Part::Database => {
+                Location::Path(self.listing.get_key_value("snap/db").map_or_default(path))
+            }
             Part::Log => Location::Files {
                 database: None,
                 segments: segments.map(path).collect(),

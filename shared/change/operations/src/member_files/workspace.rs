@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use base::error::ShownError;
-use cli::system::private_file;
+use cli::system::create_private_file;
 use indicatif::ProgressBar;
 use jiff::Timestamp;
 use machine::{Machine, Metadata};
@@ -137,11 +137,7 @@ impl Workspace {
         {
             return Ok(Ok(()));
         }
-        let file = private_file()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .open(to);
+        let file = create_private_file(to);
         let mut file = file.map_err(local_error(to))?;
         // The zeros at the end of a file are not transferred. `set_len` adds them again below.
         let reply = with_io_timeout(self.machine.call(&Command::data_end(from)))
@@ -253,11 +249,7 @@ async fn download_compressed(
     progress: &ProgressBar,
 ) -> io::Result<()> {
     let mut download = with_io_timeout(machine.download(&Source::File(from.into()))).await?;
-    let mut file = private_file()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .open(to)?;
+    let mut file = create_private_file(to)?;
     progress.inc_length(size);
     while let Some(part) = with_io_timeout(download.next_part()).await? {
         file.write_all(&part)?;

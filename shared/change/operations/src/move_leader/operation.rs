@@ -7,8 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use base::error::ShownError;
 use cluster::target;
-use diagnosis::blockers::Candidate;
-use diagnosis::view::{ClusterView, MemberView, Target};
+use diagnosis::view::{ClusterView, MemberView};
 use engine::journal::{Event, Journal, Outcome, Run, is_in_use, load_runs};
 use engine::{
     Cluster, Context, Environment, Failure, Kind, Operation, Report, StepId, Steps, Summary, Table,
@@ -137,11 +136,9 @@ impl LeadershipTransfer {
 
     /// Says why the transfer is unnecessary, or may not help.
     fn successor_note(&self) -> Option<String> {
-        let (view, successor, name) = (
-            self.context.view(),
-            self.successor()?,
-            self.successor_name(),
-        );
+        let view = self.context.view();
+        let successor = self.successor()?;
+        let name = self.successor_name();
         if !self.has_work {
             let why = match view.fastest_successor(|_| true) {
                 Some(other) if view.is_slower_than_leader(other) => " and has the fastest disk",
@@ -344,10 +341,6 @@ impl Operation for LeadershipTransfer {
 
 #[async_trait(?Send)]
 impl ClusterOperation for LeadershipTransfer {
-    fn candidate(&self) -> Candidate<'_> {
-        Candidate::new(self.context.view(), Target::default())
-    }
-
     fn refusals(&self) -> Vec<Refusal> {
         let blocker = self
             .context

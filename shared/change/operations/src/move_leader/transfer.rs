@@ -78,7 +78,16 @@ impl Step<LeadershipTransfer> for TransferStep {
         let request_error = match self.successor_leads(operation) {
             true => None,
             false => {
-                save_transfer_record(operation)?;
+                let (context, candidate) = (&operation.context, operation.candidate());
+                let leader = candidate.view.current_leader();
+                let record = TransferRecord {
+                    leader: leader.ok_or_else(|| context.no_survivor_error())?.id(),
+                    healthy_voters: candidate.survivors().map(MemberView::id).collect(),
+                };
+                context
+                    .journal()?
+                    .save_json(TransferRecord::FILE, &record)?;
+                operation.record = Some(record);
                 operation.has_requested = true;
                 let error =
                     transfer_leadership(&operation.context, &operation.context.view(), self.to)
@@ -202,18 +211,4 @@ fn check_voters_remain(operation: &LeadershipTransfer) -> Result<(), Failure> {
                   `--force-new-cluster`. Check the cluster.";
     let health = operation.context.options.health_command();
     engine::refuse(Refusal::new(RefusalId::NoSuccessor, sentence, remedy).with_commands([health]))
-}
-
-fn save_transfer_record(operation: &mut LeadershipTransfer) -> Result<(), Failure> {
-    let (context, candidate) = (&operation.context, operation.candidate());
-    let leader = candidate.view.current_leader();
-    let record = TransferRecord {
-        leader: leader.ok_or_else(|| context.no_survivor_error())?.id(),
-        healthy_voters: candidate.survivors().map(MemberView::id).collect(),
-    };
-    context
-        .journal()?
-        .save_json(TransferRecord::FILE, &record)?;
-    operation.record = Some(record);
-    Ok(())
 }

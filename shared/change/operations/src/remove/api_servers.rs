@@ -36,27 +36,35 @@ pub(super) enum ApiClients {
 
 impl Removal {
     pub(super) async fn inspect_api_servers(&mut self) {
-        let hosts_files = read_hosts_files(&self.context).await;
+        // Join the nodes' hosts files, without the loopback entries, which mean a different machine on each
+        // node.
+        let mut lines = Vec::new();
+        let nodes = self.context.cluster.settings().nodes.all().into_iter();
+        for machine in nodes.filter_map(|node| node.machine.ok()) {
+            let text = machine.read_text("/etc/hosts").await.unwrap_or_default();
+            lines.extend(
+                text.lines()
+                    .filter(|line| !line.starts_with("127.") && !line.starts_with("::1"))
+                    .map(str::to_owned),
+            );
+        }
+        let hosts_files = lines.join("\n");
         let mut servers = find_api_servers(&self.context, &self.state.observation).await;
         for server in servers.iter_mut().flatten() {
             for url in &mut server.etcd_servers {
-                self.replace_alias(url, &hosts_files).await;
+                // Replace a DNS name of the member's node with a host from its URLs, so that URLs can be compared.
+                if let Ok(mut endpoint) = Endpoint::parse(url, /* default_tls */ true)
+                    && let Some(host) = self.member_hosts().pop()
+                    && let node = self.member_node()
+                    && member_manager::leads_to_node(url, &hosts_files, &node, endpoint.port).await
+                {
+                    endpoint.host = host;
+                    *url = endpoint.to_string();
+                }
             }
         }
         self.api_servers = servers;
         self.api_clients = self.find_api_clients().await;
-    }
-
-    /// Replaces a DNS name of the member's node with a host from its URLs, so that URLs can be compared.
-    async fn replace_alias(&self, url: &mut String, hosts_files: &str) {
-        if let Ok(mut endpoint) = Endpoint::parse(url, /* default_tls */ true)
-            && let Some(host) = self.member_hosts().pop()
-            && member_manager::leads_to_node(url, hosts_files, &self.member_node(), endpoint.port)
-                .await
-        {
-            endpoint.host = host;
-            *url = endpoint.to_string();
-        }
     }
 
     /// Collects every name and address of the member's node, to test whether a URL leads to it.
@@ -298,21 +306,6 @@ async fn find_api_servers(context: &Context, observation: &Observation) -> Optio
         }
     }
     Some(servers).filter(|servers| !servers.is_empty())
-}
-
-/// Joins the nodes' hosts files, without the loopback entries, which mean a different machine on each node.
-async fn read_hosts_files(context: &Context) -> String {
-    let mut lines = Vec::new();
-    let nodes = context.cluster.settings().nodes.all().into_iter();
-    for machine in nodes.filter_map(|node| node.machine.ok()) {
-        let text = machine.read_text("/etc/hosts").await.unwrap_or_default();
-        lines.extend(
-            text.lines()
-                .filter(|line| !line.starts_with("127.") && !line.starts_with("::1"))
-                .map(str::to_owned),
-        );
-    }
-    lines.join("\n")
 }
 
 fn hosts_of(urls: &[String]) -> Vec<String> {

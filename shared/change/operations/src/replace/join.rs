@@ -299,8 +299,16 @@ async fn wait_until_voter(replacement: &mut Replacement) -> Result<(), Failure> 
             // The member has not started yet, or the list is unconfirmed during an election.
             _ => {}
         }
+        // The cluster needs a quorum, now or when the new voter starts.
+        let state = &replacement.state;
+        let is_unstarted_voter = state
+            .entry()
+            .is_some_and(|e| !e.is_started() && !e.is_learner);
+        let may_have_quorum = is_unstarted_voter
+            || !state.survivors().is_empty()
+            || majority_leader(&state.observation).is_some();
         // Give up only after `ELECTION_SECONDS` in a row without a quorum.
-        if may_have_quorum(&replacement.state) {
+        if may_have_quorum {
             quorum_wait = Retry::for_seconds(ELECTION_SECONDS);
         } else if !quorum_wait.next_attempt() {
             return Err(replacement.context.no_survivor_error().into());
@@ -439,16 +447,6 @@ async fn stop_if_foreign(replacement: &Replacement) -> Result<(), Failure> {
     let message = format!("{place} created a separate cluster and was stopped");
     let hint = "Check its `server` setting before you resume.";
     Err(Failure::failed_with_hint(message, hint))
-}
-
-/// Whether the cluster has a quorum, or will have one when the new voter starts.
-fn may_have_quorum(state: &TargetState) -> bool {
-    let is_unstarted_voter = state
-        .entry()
-        .is_some_and(|e| !e.is_started() && !e.is_learner);
-    is_unstarted_voter
-        || !state.survivors().is_empty()
-        || majority_leader(&state.observation).is_some()
 }
 
 pub(crate) fn waiting_message(state: &TargetState) -> String {

@@ -350,7 +350,17 @@ impl Replacement {
             node.set_run_id(&run.run);
             state.continue_run(&run);
         }
-        retry_incomplete_probes(&cluster, &mut state).await?;
+        // Observe again if a TLS handshake timed out, or the members' hashes could not be compared.
+        if state.has_handshake_timeout() {
+            // A longer timeout tells a busy machine, which responds late, from a frozen machine.
+            state.observation = cluster.observe_with_long_timeout().await?;
+        }
+        for _ in 1..HASH_ATTEMPTS {
+            if state.base_candidate().should_compare_again() {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                state.observation = cluster.observe_members(/* with_hashes */ true).await?;
+            }
+        }
         let definition = match state.unfinished_run {
             Some(_) => update_run(&mut run, &state)?,
             None => None,
@@ -403,24 +413,6 @@ async fn open_node(
             Err(refusal.to_error())
         }
     }
-}
-
-/// Observes again if a TLS handshake timed out, or the members' hashes could not be compared.
-async fn retry_incomplete_probes(
-    cluster: &Cluster,
-    state: &mut TargetState,
-) -> Result<(), ShownError> {
-    if state.has_handshake_timeout() {
-        // A longer timeout tells a busy machine, which responds late, from a frozen machine.
-        state.observation = cluster.observe_with_long_timeout().await?;
-    }
-    for _ in 1..HASH_ATTEMPTS {
-        if state.base_candidate().should_compare_again() {
-            tokio::time::sleep(Duration::from_secs(1)).await;
-            state.observation = cluster.observe_members(/* with_hashes */ true).await?;
-        }
-    }
-    Ok(())
 }
 
 /// Updates an unfinished run from the observed `state`. Returns its saved definition, if any.

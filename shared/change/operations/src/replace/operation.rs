@@ -156,7 +156,14 @@ impl ClusterOperation for Replacement {
 
     /// If the successor is broken too, begins the replacement again with the successor as its target.
     fn after_first_check(&mut self) -> Result<(), Failure> {
-        let Some(old_id) = self.broken_successor() else {
+        // A successor that cannot continue with its data must be replaced too. The state never asks to remove a
+        // usable successor, so any id to remove other than the run's `old_id` is a broken one.
+        let earlier_id = self.context.run().old_id;
+        let Some(old_id) = self
+            .state
+            .id_to_remove()
+            .filter(|id| Some(*id) != earlier_id)
+        else {
             return Ok(());
         };
         self.context.warn(&format!(
@@ -220,14 +227,5 @@ impl MemberOperation for Replacement {
 
     fn has_successor_data(&self) -> bool {
         self.state.has_successor_data()
-    }
-}
-
-impl Replacement {
-    /// Returns the successor's id if it cannot continue with its data and must be replaced too. The state
-    /// never asks to remove a usable successor, so any id to remove other than `old_id` is a broken one.
-    pub(super) fn broken_successor(&self) -> Option<MemberId> {
-        let old_id = self.context.run().old_id;
-        self.state.id_to_remove().filter(|id| Some(*id) != old_id)
     }
 }

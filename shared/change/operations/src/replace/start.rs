@@ -96,31 +96,21 @@ pub fn markdown() -> String {
                 Start::At { step, why } => (step.to_string(), why),
                 Start::Refused { refusal, why } => (format!("refused: `{refusal}`"), why),
             };
-            text.push_str(&format!(
-                "| {} | {} | {first_step} | {why} |\n",
-                describe_entry(entry),
-                describe_process(process)
-            ));
+            let entry_text = match entry {
+                EntryState::ListedStarted => "listed and started",
+                EntryState::ListedUnstarted => "listed at its peer URL, never started",
+                EntryState::NotListed => "not listed",
+            };
+            let process_text = match process {
+                TargetProcess::RunningAsMember => "runs as that member",
+                TargetProcess::RunningForeign => "runs as another cluster",
+                TargetProcess::RunningSilent => "runs but does not respond",
+                TargetProcess::CrashLooping => "crash-loops",
+                TargetProcess::Stopped => "stopped",
+                TargetProcess::Absent => "absent",
+            };
+            text += &format!("| {entry_text} | {process_text} | {first_step} | {why} |\n");
         }
     }
     text
-}
-
-fn describe_entry(entry: EntryState) -> &'static str {
-    match entry {
-        EntryState::ListedStarted => "listed and started",
-        EntryState::ListedUnstarted => "listed at its peer URL, never started",
-        EntryState::NotListed => "not listed",
-    }
-}
-
-fn describe_process(process: TargetProcess) -> &'static str {
-    match process {
-        TargetProcess::RunningAsMember => "runs as that member",
-        TargetProcess::RunningForeign => "runs as another cluster",
-        TargetProcess::RunningSilent => "runs but does not respond",
-        TargetProcess::CrashLooping => "crash-loops",
-        TargetProcess::Stopped => "stopped",
-        TargetProcess::Absent => "absent",
-    }
 }

@@ -34,7 +34,16 @@ pub(crate) async fn add_node_facts(
     let needs_files = !member.answered();
     let host = member
         .process
-        .get_or_insert_with(|| absent_process(node_view))
+        // An interrupted run may have renamed the container, so that no observation shows it.
+        .get_or_insert_with(|| ProcessObservation {
+            state_text: node_view.runtime_text.clone(),
+            config: node_view.settings.clone(),
+            ..ProcessObservation::new(
+                ProcessKind::DockerContainer,
+                node_view.place.clone(),
+                ProcessState::Exited,
+            )
+        })
         .host
         .get_or_insert_default();
     if node_view.settings.is_true("force-new-cluster") {
@@ -70,17 +79,4 @@ async fn machine_with_data(node: &ReachedNode, node_view: &NodeView) -> Option<A
         .await
         .ok()?
         .or_else(|| node.machine.clone())
-}
-
-/// Describes a member whose container an interrupted run has renamed, so that no observation shows it.
-fn absent_process(node_view: &NodeView) -> ProcessObservation {
-    ProcessObservation {
-        state_text: node_view.runtime_text.clone(),
-        config: node_view.settings.clone(),
-        ..ProcessObservation::new(
-            ProcessKind::DockerContainer,
-            node_view.place.clone(),
-            ProcessState::Exited,
-        )
-    }
 }

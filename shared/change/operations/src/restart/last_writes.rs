@@ -48,10 +48,8 @@ pub(super) async fn check(
 
     let stopped = newer.iter().filter(|(peer, _)| !is_running(view, peer));
     let members = Vec::from_iter(stopped.map(|(peer, _)| peer.cli_name()));
-    let (sentence, access) = (
-        format!("{name} must not be started: {why}"),
-        &context.options.access_flags,
-    );
+    let sentence = format!("{name} must not be started: {why}");
+    let access = &context.options.access_flags;
     let refusal = |remedy: &str| Refusal::new(RefusalId::StartUnsafe, &sentence, remedy);
     if newer.len() >= view.quorum.quorum && !members.is_empty() {
         let remedy =

@@ -6,7 +6,6 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use base::error::ShownError;
-use diagnosis::blockers::Candidate;
 use diagnosis::view::{ClusterView, MemberView, Target, labels};
 use engine::journal::{Outcome, Run};
 use engine::{
@@ -69,10 +68,7 @@ impl Restart {
         let view = ClusterView::new(&observation);
         let record = select(&view, names)?;
         let mut run = Run::new(Kind::Restart, "restart");
-        run.cluster = view
-            .answering_cluster()
-            .map(|id| id.to_string())
-            .unwrap_or_default();
+        run.cluster = view.answering_cluster().map_or_default(|id| id.to_string());
         if let [only] = &Vec::from_iter(record.members())[..] {
             run.member.clone_from(&only.name);
         }
@@ -145,17 +141,8 @@ impl Restart {
             }
         }
         self.refusals.dedup();
-        self.adapt_wrapper_procedure();
-        if self.refusals.is_empty() {
-            self.refusals = Vec::from_iter(self.put_newest_first());
-        }
-        self.checked_at = Some(Instant::now());
-        Ok(())
-    }
-
-    /// The procedure for a wrapper script covers every member, so it is printed once. The `repair` in its middle
-    /// would restart no healthy member, so this restart takes its place.
-    fn adapt_wrapper_procedure(&mut self) {
+        // The procedure for a wrapper script covers every member, so it is printed once. The `repair` in its
+        // middle would restart no healthy member, so this restart takes its place.
         let repair = self.context.view().commands().repair_command();
         let names = base::shell::join(self.record.members().map(|it| it.name.as_str()));
         let mut restart = Some(self.context.options.command(&format!("restart {names}")));
@@ -166,6 +153,11 @@ impl Restart {
                 None => true,
             }
         });
+        if self.refusals.is_empty() {
+            self.refusals = Vec::from_iter(self.put_newest_first());
+        }
+        self.checked_at = Some(Instant::now());
+        Ok(())
     }
 
     /// Refuses if the members to start would form a quorum without the one that has the newest log.
@@ -231,10 +223,7 @@ impl Restart {
         Failure::check_refusals(obstacles.map(obstacle_refusal).collect())?;
 
         let view = self.context.view();
-        if view
-            .member_of(target)
-            .is_some_and(|it| is_running(&view, it))
-        {
+        if self.is_running(target) {
             let doubt = check_return(&self.context, &view, target, &node, &node_view).await?;
             base::list::add_new(&mut self.doubts, doubt);
         }
@@ -471,10 +460,6 @@ impl Operation for Restart {
 
 #[async_trait(?Send)]
 impl ClusterOperation for Restart {
-    fn candidate(&self) -> Candidate<'_> {
-        Candidate::new(self.context.view(), Target::default())
-    }
-
     fn refusals(&self) -> Vec<Refusal> {
         self.refusals.clone()
     }

@@ -44,11 +44,7 @@ impl Step<Restart> for Start {
     }
 
     fn is_done(&self, restart: &Restart) -> bool {
-        restart
-            .context
-            .run()
-            .done
-            .contains(&(self.id, self.member()))
+        restart.context.has_done(self.id, self.member())
     }
 
     fn describe(&self, _: &Restart) -> StepText {
@@ -132,11 +128,7 @@ impl Step<Restart> for Wait {
     }
 
     fn is_done(&self, restart: &Restart) -> bool {
-        restart
-            .context
-            .run()
-            .done
-            .contains(&(self.id(), self.member()))
+        restart.context.has_done(self.id(), self.member())
     }
 
     fn describe(&self, _: &Restart) -> StepText {
@@ -248,7 +240,7 @@ impl Step<Restart> for Verify {
 }
 
 impl Restart {
-    fn is_running(&self, target: &Target) -> bool {
+    pub(super) fn is_running(&self, target: &Target) -> bool {
         let view = self.context.view();
         view.member_of(target)
             .is_some_and(|it| is_running(&view, it))

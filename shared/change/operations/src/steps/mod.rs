@@ -11,6 +11,7 @@ mod snapshot_space;
 use async_trait::async_trait;
 use base::shell::quote;
 use diagnosis::blockers::Candidate;
+use diagnosis::view::Target;
 use engine::{Context, Failure, Operation, StepId};
 use member_manager::view::{NodeView, RuntimeState};
 use member_manager::{JoinSettings, MemberDefinition, RunRecord};
@@ -35,8 +36,10 @@ const SETTLE_SECONDS: u32 = 15;
 /// An operation on a cluster that has a quorum.
 #[async_trait(?Send)]
 pub(crate) trait ClusterOperation: Operation {
-    /// The members as last observed, divided into the one to change (the target) and the others.
-    fn candidate(&self) -> Candidate<'_>;
+    /// The members as last observed, divided into the one to change (the target), if any, and the others.
+    fn candidate(&self) -> Candidate<'_> {
+        Candidate::new(self.context().view(), Target::default())
+    }
 
     /// All refusals that apply, with the overridden ones marked.
     fn refusals(&self) -> Vec<Refusal>;

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use async_trait::async_trait;
 use diagnosis::view::ClusterView;
 use engine::journal::Event;
-use engine::{Context, Failure, Step, StepId, StepText};
+use engine::{Failure, Step, StepId, StepText};
 use etcd_api::{EtcdClient, EtcdError};
 use member_manager::view::{NodeView, RuntimeState};
 use member_manager::{MemberManager, NodeStep};
@@ -307,7 +307,20 @@ impl<O: MemberOperation> Step<O> for SetAside {
             context.write_event(Event::SetAside { from, to })?;
         }
         if context.options.aside_dir.is_some() {
-            self.move_to_aside_dir(context).await?;
+            let progress = context.progress("copying the old data", Some(0));
+            // The copy continues while this returns true.
+            let on_progress = |done, all| {
+                progress.set_length(all);
+                progress.set_position(done);
+                !context.stop.is_set()
+            };
+            let copied = self.node.copy_to_aside_dir(&self.stamp, &on_progress).await;
+            for (from, to) in copied? {
+                context.write_event(Event::Copied { from, to })?;
+            }
+            // The lock may have been lost during a long copy.
+            context.check_before_change().await?;
+            self.node.remove_copied(&self.stamp).await?;
             // Write the node's lock file and run record again, in case the disk was too full for them before.
             self.node.lock(&context.lock_holder).await?;
             let definition = operation.definition();
@@ -316,24 +329,5 @@ impl<O: MemberOperation> Step<O> for SetAside {
             }
         }
         observe_change_of(&*self.node, operation).await
-    }
-}
-
-impl SetAside {
-    async fn move_to_aside_dir(&self, context: &Context) -> Result<(), Failure> {
-        let progress = context.progress("copying the old data", Some(0));
-        // The copy continues while this returns true.
-        let on_progress = |done, all| {
-            progress.set_length(all);
-            progress.set_position(done);
-            !context.stop.is_set()
-        };
-        let copied = self.node.copy_to_aside_dir(&self.stamp, &on_progress).await;
-        for (from, to) in copied? {
-            context.write_event(Event::Copied { from, to })?;
-        }
-        // The lock may have been lost during a long copy.
-        context.check_before_change().await?;
-        Ok(self.node.remove_copied(&self.stamp).await?)
     }
 }

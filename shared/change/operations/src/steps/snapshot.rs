@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use base::error::ShownError;
 use base::plugin::Plugin;
 use base::shell::quote;
-use cli::system::{create_private_dir, private_file, sync_dir};
+use cli::system::{create_private_dir, create_private_file, sync_dir};
 use diagnosis::view::MemberView;
 use engine::journal::Event;
 use engine::{Context, Failure, Kind, Step, StepId, StepText, refuse};
@@ -54,10 +54,8 @@ impl Snapshot {
         source: &MemberView<'_>,
         directory: &str,
     ) -> Result<(), Failure> {
-        let (from, path) = (
-            source.label().to_owned(),
-            format!("{}/{}", directory.trim_end_matches('/'), self.name(context)),
-        );
+        let from = source.label().to_owned();
+        let path = format!("{}/{}", directory.trim_end_matches('/'), self.name(context));
         let refusal = |reason| {
             Failure::Refused(vec![Refusal::new(
                 RefusalId::SnapshotFailed,
@@ -112,13 +110,11 @@ impl<O: ClusterOperation> Step<O> for Snapshot {
         };
         let context = operation.context();
         if let Some(directory) = &context.options.choices.snapshot_on_node {
-            return StepText {
-                effect: format!(
-                    "Save a snapshot of {} in {directory:?} on its node, and verify its checksum and every page there.",
-                    source.label()
-                ),
-                commands: Vec::new(),
-            };
+            let effect = format!(
+                "Save a snapshot of {} in {directory:?} on its node, and verify its checksum and every page there.",
+                source.label()
+            );
+            return StepText::new(effect, []);
         }
         let mut effect = format!(
             "Save a snapshot of {} to \"{}\" (about {} MB), and verify its checksum and every page.",
@@ -274,11 +270,7 @@ async fn receive(
     to: &Path,
     mut next: impl AsyncFnMut() -> Result<Option<(Vec<u8>, u64)>, Failure>,
 ) -> Result<SnapshotSum, Failure> {
-    let file = private_file()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .open(to);
+    let file = create_private_file(to);
     let file = file.map_err(|error| unwritable_refusal(to, &error))?;
     let progress = context.progress("saving the snapshot", Some(0));
     // Hash and write on another thread. Hashing takes as long as receiving, and a sync that blocked

@@ -206,10 +206,8 @@ impl Undeletion {
         let new = wave.iter().filter(|it| {
             it.resource.as_str() == ResourceName::DEFINITIONS && self.created.contains_key(it)
         });
-        let (resources, began) = (
-            Vec::from_iter(new.map(|it| ResourceName::new(&it.name, ""))),
-            Instant::now(),
-        );
+        let resources = Vec::from_iter(new.map(|it| ResourceName::new(&it.name, "")));
+        let began = Instant::now();
         while resources.iter().any(|it| self.kinds.of(it).is_none())
             && began.elapsed() < DEFINITION_TIMEOUT
         {

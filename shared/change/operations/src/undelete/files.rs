@@ -233,10 +233,8 @@ impl<'a> Files<'a> {
 
     /// The backups that `--from` could name, each with its time. The newest comes first.
     pub async fn backups(&self) -> Vec<(PathBuf, Timestamp)> {
-        let (settings, directory) = (
-            &self.environment.settings,
-            self.environment.options.snapshot_dir(),
-        );
+        let settings = &self.environment.settings;
+        let directory = self.environment.options.snapshot_dir();
         // Without the nodes, the files on this machine are still worth listing.
         let _ = self.cluster().await;
         let mut found = Vec::new();

@@ -91,10 +91,8 @@ impl Undeletion {
         {
             undeletion.context.note(&note);
         }
-        let (subject, server) = (
-            undeletion.request.subject(),
-            undeletion.api.target.server.clone(),
-        );
+        let subject = undeletion.request.subject();
+        let server = undeletion.api.target.server.clone();
         // The same command finishes an interrupted run, instead of leaving it open.
         match environment
             .unfinished_runs(Kind::Undelete)?

@@ -22,10 +22,8 @@ use super::{Undeletion, volumes};
 
 impl Undeletion {
     fn resolve_request(&mut self) -> Result<Selection, ShownError> {
-        let (request, default) = (
-            &mut self.request,
-            self.api.target.client.default_namespace(),
-        );
+        let request = &mut self.request;
+        let default = self.api.target.client.default_namespace();
         match &request.namespaces {
             Namespaces::One(name) => request.manifests.place(name, true, &self.kinds)?,
             _ => request.manifests.place(default, false, &self.kinds)?,
@@ -327,10 +325,8 @@ impl Undeletion {
     pub(super) async fn read_defined_resources(&mut self) -> Result<(), ShownError> {
         let mut definitions = self.request.unread_definitions.clone();
         definitions.retain(|it| self.kinds.of(&ResourceName::new(&it.name, "")).is_some());
-        let (selection, from) = (
-            self.request.selection(&self.kinds)?,
-            self.request.from.clone(),
-        );
+        let selection = self.request.selection(&self.kinds)?;
+        let from = self.request.from.clone();
         let saved = from.as_deref().map(Saved::read).transpose()?.flatten();
         let Some(mut source) = saved
             .filter(|_| !definitions.is_empty())

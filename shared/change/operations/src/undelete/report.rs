@@ -310,10 +310,8 @@ impl Undeletion {
             notes.push(format!("The resources of {names} can be read only once their definition is back. They return in this run too, so confirm it before the history expires."));
         }
         // Without steps, no report follows that would have the commands.
-        let (has_report, early) = (
-            !engine::Operation::steps(self).is_empty(),
-            self.early_advice(),
-        );
+        let has_report = !engine::Operation::steps(self).is_empty();
+        let early = self.early_advice();
         // The report says the rest at once.
         if has_report && is_confirmed {
             facts.retain(|it| !["not returned", DIFFERS, MANAGED].contains(&it.0));

@@ -58,10 +58,8 @@ impl Undeletion {
             }
         };
 
-        let (recent, keys) = (
-            history.moments(&self.request, selection, &self.kinds),
-            history.keys(),
-        );
+        let recent = history.moments(&self.request, selection, &self.kinds);
+        let keys = history.keys();
         let logged = found.moments(&self.request, selection, &self.kinds);
         let count = |source: &Source, key: &ObjectKey| {
             source.instances.iter().filter(|it| it.key == *key).count()

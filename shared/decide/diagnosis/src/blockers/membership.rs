@@ -93,8 +93,7 @@ impl Candidate<'_> {
         Some(Remedy::new(
             Need::NewData,
             self.member()
-                .map(|member| self.view.replacement_effects(member))
-                .unwrap_or_default(),
+                .map_or_default(|member| self.view.replacement_effects(member)),
             text,
             [],
         ))

@@ -326,8 +326,15 @@ pub(super) fn survivors_displaced(candidate: &Candidate<'_>) -> Option<Refusal> 
     if !target.is_voter() || !target.health.is_healthy() {
         return None;
     }
-    if let Some(refusal) = survivors_about_to_exit(candidate) {
-        return Some(refusal);
+    let will_exit =
+        |member: &&MemberView<'_>| member.host().is_some_and(|it| it.data_directory_missing);
+    let exiting = labels(candidate.survivors().filter(will_exit));
+    if !exiting.is_empty() {
+        let sentence =
+            format!("the data directory of {exiting} is missing, so etcd is about to exit there");
+        let remedy = "Rename that directory back if it was moved, or else check again in a minute.";
+        let refusal = Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy);
+        return Some(refusal.with_commands(candidate.health_command()));
     }
     let is_displaced = |member: &MemberView<'_>| member.displaced_database().is_some();
     let displaced = labels(candidate.survivors().filter(|member| is_displaced(member)));
@@ -341,17 +348,6 @@ pub(super) fn survivors_displaced(candidate: &Candidate<'_>) -> Option<Refusal> 
     let remedy = format!("Replace {displaced} first.");
     let refusal = Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy);
     Some(refusal.with_commands(candidate.health_command()))
-}
-
-fn survivors_about_to_exit(candidate: &Candidate<'_>) -> Option<Refusal> {
-    let will_exit =
-        |member: &&MemberView<'_>| member.host().is_some_and(|it| it.data_directory_missing);
-    let names = labels(candidate.survivors().filter(will_exit));
-    let sentence =
-        format!("the data directory of {names} is missing, so etcd is about to exit there");
-    let remedy = "Rename that directory back if it was moved, or else check again in a minute.";
-    let refusal = Refusal::new(RefusalId::QuorumWouldBeLost, sentence, remedy);
-    (!names.is_empty()).then(|| refusal.with_commands(candidate.health_command()))
 }
 
 /// Refuses to add a second voter that cannot safely join as a learner: there is no quorum until it starts.

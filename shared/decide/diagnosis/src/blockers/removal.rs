@@ -43,8 +43,7 @@ impl<'a> ClusterView<'a> {
     pub(crate) fn has_reached_node(&self, member: &MemberView<'_>) -> bool {
         let hosts = member
             .listed()
-            .map(|entry| model::url::hosts(&entry.peer_urls))
-            .unwrap_or_default();
+            .map_or_default(|entry| model::url::hosts(&entry.peer_urls));
         self.observation
             .access
             .reached_nodes

@@ -38,10 +38,8 @@ impl ClusterView<'_> {
         let refusal = |remedy: &str, command| {
             Refusal::new(RefusalId::StartUnsafe, &sentence, remedy).with_commands([command])
         };
-        let (health, replace) = (
-            self.commands().health_command(),
-            self.replace_command(member, &[]),
-        );
+        let health = self.commands().health_command();
+        let replace = self.replace_command(member, &[]);
         Some(if let Some(repair) = self.settings_repair(member) {
             refusal(&repair, health)
         } else if !self.may_start_members()

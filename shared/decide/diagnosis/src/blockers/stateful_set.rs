@@ -30,10 +30,8 @@ impl ClusterView<'_> {
                 remedy,
             )
         };
-        let (id, namespace) = (
-            RefusalId::NotOursToChange,
-            join(["--namespace", &set.namespace]),
-        );
+        let id = RefusalId::NotOursToChange;
+        let namespace = join(["--namespace", &set.namespace]);
         Some(match set.exclusion.as_ref()? {
             Exclusion::Unnamed => refusal(
                 id,

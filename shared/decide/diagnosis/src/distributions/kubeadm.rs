@@ -106,12 +106,7 @@ impl Procedures for Kubeadm {
             "Restart nothing before you run these commands, which renew the certificates \
                             and restart the control plane pods{order}. {NEW_KUBECONFIG_NOTE}"
         );
-        let remedy = Remedy::new(
-            Need::Procedure,
-            effects,
-            text,
-            commands.into_iter().map(Into::into),
-        );
+        let remedy = Remedy::with_lines(Need::Procedure, effects, text, commands);
         match includes_ca(due) {
             true => remedy.then(
                 "Check the Kubernetes CA, which is usually as old as etcd's and is not \

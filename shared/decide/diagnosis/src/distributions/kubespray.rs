@@ -61,13 +61,8 @@ impl Procedures for Kubespray {
         let text = "Run the first command in your kubespray directory, with INVENTORY set to that of this \
                  cluster. It issues the certificates of all nodes and restarts etcd.";
         let command = format!("{PLAYBOOK} --tags etcd cluster.yml");
-        Remedy::new(
-            Need::Procedure,
-            view.effects(Effect::Start, &view.members),
-            text,
-            [command.into()],
-        )
-        .untested_on("kubespray")
+        let effects = view.effects(Effect::Start, &view.members);
+        Remedy::with_lines(Need::Procedure, effects, text, [command]).untested_on("kubespray")
     }
 }
 

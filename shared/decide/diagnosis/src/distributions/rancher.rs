@@ -136,13 +136,8 @@ impl Procedures for Rancher {
                  {NEW_KUBECONFIG_NOTE}"
         );
         let effects = view.effects(Effect::Start, due.iter().map(|(member, _)| *member));
-        let remedy = Remedy::new(
-            Need::Procedure,
-            effects,
-            text,
-            commands.into_iter().map(Into::into),
-        )
-        .untested_on(self.name);
+        let remedy =
+            Remedy::with_lines(Need::Procedure, effects, text, commands).untested_on(self.name);
         if !includes_ca(due) {
             return remedy;
         }

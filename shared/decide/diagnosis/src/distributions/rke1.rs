@@ -51,13 +51,8 @@ impl Procedures for Rke1 {
             true => "rke cert rotate --rotate-ca",
             false => "rke cert rotate",
         };
-        Remedy::new(
-            Need::Procedure,
-            view.effects(Effect::Start, &view.members),
-            text,
-            [command.to_owned().into()],
-        )
-        .untested_on("RKE1")
+        let effects = view.effects(Effect::Start, &view.members);
+        Remedy::with_lines(Need::Procedure, effects, text, [command.to_owned()]).untested_on("RKE1")
     }
 
     /// Advises setting each moved member's data aside, then removing its node and adding it again. RKE treats

@@ -158,23 +158,13 @@ impl RepairContext<'_> {
             .view
             .member(self.broken.entry.id)
             .map(|member| self.view.replacement_effects(member));
-        Remedy::new(
-            Need::NewData,
-            effects.unwrap_or_default(),
-            text,
-            lines.into_iter().map(Into::into),
-        )
+        Remedy::with_lines(Need::NewData, effects.unwrap_or_default(), text, lines)
     }
 
     pub(super) fn removal(&self, text: &str, lines: impl IntoIterator<Item = String>) -> Remedy {
         let effects = self
             .view
             .effects(Effect::Stop, self.view.member(self.broken.entry.id));
-        Remedy::new(
-            Need::Attention,
-            effects,
-            text,
-            lines.into_iter().map(Into::into),
-        )
+        Remedy::with_lines(Need::Attention, effects, text, lines)
     }
 }

@@ -158,16 +158,14 @@ impl<'a> ClusterView<'a> {
         self.have_all_moved() && self.quorum.voters > 1 && !self.quorum_holds()
     }
 
-    /// Whether only `recover` can tell which members may start at their new addresses. One that was forced or
-    /// restored would serve its old data, and could make its peers exit.
-    fn must_compare_files_after_move(&self) -> bool {
-        let has_reference = self.voters().any(|peer| peer.answers_as_listed);
-        self.needs_recovery_at_new_addresses() || (self.quorum.voters > 1 && !has_reference)
-    }
-
     fn awaits_comparison(&self, member: &MemberView<'_>) -> bool {
         let is_kubeadm = self.observation.owner(Distribution::has_kubeadm_files);
-        (is_kubeadm || self.is_plain_service(member)) && self.must_compare_files_after_move()
+        // Only `recover` may be able to tell which members may start at their new addresses. One that was
+        // forced or restored would serve its old data, and could make its peers exit.
+        let has_reference = self.voters().any(|peer| peer.answers_as_listed);
+        let must_compare_files =
+            self.needs_recovery_at_new_addresses() || (self.quorum.voters > 1 && !has_reference);
+        (is_kubeadm || self.is_plain_service(member)) && must_compare_files
     }
 
     pub(crate) fn stays_stopped_after_move(&self, member: &MemberView<'_>) -> bool {

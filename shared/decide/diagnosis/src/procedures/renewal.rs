@@ -131,12 +131,7 @@ impl<'a> ClusterView<'a> {
                 );
             }
         }
-        let remedy = Remedy::new(
-            Need::Procedure,
-            effects,
-            text,
-            commands.into_iter().map(Into::into),
-        );
+        let remedy = Remedy::with_lines(Need::Procedure, effects, text, commands);
         later.into_iter().fold(remedy, Remedy::then)
     }
 

@@ -140,22 +140,19 @@ fn causes<'a>(
     assessment: &Assessment,
     findings: impl IntoIterator<Item = &'a Finding>,
 ) -> Vec<Cause> {
-    let findings = Vec::from_iter(findings.into_iter().map(|it| with_hazard(assessment, it)));
+    let mut findings = Vec::from_iter(findings.into_iter().cloned());
+    for finding in &mut findings {
+        // That a member has stopped is only a symptom if its files forbid a start.
+        if let Some(hazard) = hazard_of_stopped(assessment, finding) {
+            finding.title = format!("etcd is down and must not start: {hazard}");
+            finding.cause.clone_from(&finding.title);
+        }
+    }
     let groups = grouped_by_problem(&findings);
     Vec::from_iter(groups.iter().map(|group| Cause {
         members: group.members(),
         finding: group.merged(),
     }))
-}
-
-/// That a member has stopped is only a symptom if its files forbid a start.
-fn with_hazard(assessment: &Assessment, finding: &Finding) -> Finding {
-    let mut finding = finding.clone();
-    if let Some(hazard) = hazard_of_stopped(assessment, &finding) {
-        finding.title = format!("etcd is down and must not start: {hazard}");
-        finding.cause.clone_from(&finding.title);
-    }
-    finding
 }
 
 fn hazard_of_stopped(assessment: &Assessment, finding: &Finding) -> Option<Hazard> {

@@ -14,6 +14,7 @@ use super::peer_log_evidence::attach_complaints;
 use super::{ClusterView, outage, rank};
 use crate::report::{Finding, Subject};
 use crate::view::log_reading::MEMBER_REMOVED;
+use base::list::add_new;
 
 /// Limits the evidence of one finding, to keep the report readable.
 const MAX_EVIDENCE: usize = 8;
@@ -90,12 +91,44 @@ pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> 
     super::histories::merge_divergence_findings(view, &mut findings);
     outage::merge_outage_findings(view, &mut findings);
     expiry::advise_renewal(view, &mut findings);
-    merge_symptoms(&mut findings);
-    merge_node_findings(view, &mut findings);
+    // A symptom that is more severe than its supposed cause stays separate: a slightly slow disk does not
+    // explain lost leaders.
+    for (cause, symptom) in CAUSES_AND_SYMPTOMS {
+        let Some(cause_index) = findings.iter().position(|f| f.id == *cause) else {
+            continue;
+        };
+        let mut cause_finding = findings.remove(cause_index);
+        let severity = cause_finding.severity;
+        for finding in findings.extract_if(.., |f| f.id == *symptom && f.severity <= severity) {
+            absorb(&mut cause_finding, finding);
+        }
+        findings.push(cause_finding);
+        sort(&mut findings);
+    }
+    // Merge a node's problems into the finding of a broken member on that node.
+    let is_about_node = |it: &Finding| matches!(it.subject, Subject::Node { .. });
+    for finding in Vec::from_iter(findings.extract_if(.., |it| is_about_node(it))) {
+        let mut unhealthy = view.members.iter().filter(|it| !it.health.is_healthy());
+        let member = unhealthy.find_map(|member| {
+            let name = member.observed.node.as_ref()?.name.clone();
+            (finding.subject == Subject::Node { name }).then(|| member.subject())
+        });
+        let is_main_problem =
+            |it: &Finding| Some(&it.subject) == member.as_ref() && it.rank >= rank::SYMPTOM;
+        match findings.iter_mut().find(|it| is_main_problem(it)) {
+            Some(main_problem) => absorb(main_problem, finding),
+            None => findings.push(finding),
+        }
+    }
     sort(&mut findings);
     attach_complaints(view, &mut findings);
     for finding in &mut findings {
-        deduplicate_and_limit(finding);
+        let evidence = std::mem::take(&mut finding.evidence);
+        add_new(&mut finding.evidence, evidence);
+        finding.evidence.truncate(MAX_EVIDENCE);
+        finding.symptoms.sort();
+        finding.symptoms.dedup();
+        finding.symptoms.retain(|e| *e != finding.id);
         super::limits::name_limits(view, finding);
     }
     sort(&mut findings);
@@ -139,45 +172,6 @@ fn merge_per_member(findings: Vec<Finding>) -> Vec<Finding> {
     kept
 }
 
-/// Applies [`CAUSES_AND_SYMPTOMS`]. A symptom that is more severe than its supposed cause stays separate: a
-/// slightly slow disk does not explain lost leaders.
-fn merge_symptoms(findings: &mut Vec<Finding>) {
-    for (cause, symptom) in CAUSES_AND_SYMPTOMS {
-        let Some(cause_index) = findings.iter().position(|f| f.id == *cause) else {
-            continue;
-        };
-        let mut cause_finding = findings.remove(cause_index);
-        let severity = cause_finding.severity;
-        for finding in findings.extract_if(.., |f| f.id == *symptom && f.severity <= severity) {
-            absorb(&mut cause_finding, finding);
-        }
-        findings.push(cause_finding);
-        sort(findings);
-    }
-}
-
-/// Merges a node's problems into the finding of a broken member on that node.
-fn merge_node_findings(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    let is_about_node = |it: &Finding| matches!(it.subject, Subject::Node { .. });
-    for finding in Vec::from_iter(findings.extract_if(.., |it| is_about_node(it))) {
-        let member = unhealthy_member_on(view, &finding.subject);
-        let is_main_problem =
-            |it: &Finding| Some(&it.subject) == member.as_ref() && it.rank >= rank::SYMPTOM;
-        match findings.iter_mut().find(|it| is_main_problem(it)) {
-            Some(main_problem) => absorb(main_problem, finding),
-            None => findings.push(finding),
-        }
-    }
-}
-
-fn unhealthy_member_on(view: &ClusterView<'_>, node: &Subject) -> Option<Subject> {
-    let mut unhealthy = view.members.iter().filter(|it| !it.health.is_healthy());
-    unhealthy.find_map(|member| {
-        let name = member.observed.node.as_ref()?.name.clone();
-        (*node == Subject::Node { name }).then(|| member.subject())
-    })
-}
-
 fn absorb(cause: &mut Finding, symptom: Finding) {
     cause.severity = cause.severity.max(symptom.severity);
     // etcd's log and the refused connections say nothing about a start that never reached its data.
@@ -187,18 +181,6 @@ fn absorb(cause: &mut Finding, symptom: Finding) {
     }
     cause.symptoms.push(symptom.id);
     cause.symptoms.extend(symptom.symptoms);
-}
-
-fn deduplicate_and_limit(finding: &mut Finding) {
-    for evidence in std::mem::take(&mut finding.evidence) {
-        if !finding.evidence.contains(&evidence) {
-            finding.evidence.push(evidence);
-        }
-    }
-    finding.evidence.truncate(MAX_EVIDENCE);
-    finding.symptoms.sort();
-    finding.symptoms.dedup();
-    finding.symptoms.retain(|e| *e != finding.id);
 }
 
 fn sort(findings: &mut [Finding]) {

@@ -26,7 +26,14 @@ pub(super) fn attach_complaints(view: &ClusterView<'_>, findings: &mut [Finding]
         let Some(finding) = finding else { continue };
         let mut lines = Vec::new();
         for witness in view.members.iter().filter(|it| it.subject() != subject) {
-            for complaint in complaints_of(witness) {
+            // A member that answers counts as healthy here, so its connection errors are about its peers.
+            let is_healthy = witness.observed.answered();
+            let Some(log) = witness.log().filter(|_| is_healthy) else {
+                continue;
+            };
+            let is_complaint =
+                |it: &&LogFinding| shows_no_own_fault(it, is_healthy) && it.id != RESTART_LOOP;
+            for complaint in log.all_findings().filter(is_complaint) {
                 if is_about(complaint, member, is_only_unhealthy) {
                     finding.symptoms.push(complaint.into());
                     // A complaint can cover several peers, and its last line may be about another one.
@@ -43,19 +50,6 @@ pub(super) fn attach_complaints(view: &ClusterView<'_>, findings: &mut [Finding]
         }
         finding.evidence.extend(lines.into_iter().take(MAX_LINES));
     }
-}
-
-/// Returns the witness's complaints about any of its peers.
-fn complaints_of<'a>(witness: &'a MemberView<'_>) -> Vec<&'a LogFinding> {
-    // A member that answers counts as healthy here, so its connection errors are about its peers.
-    let is_healthy = witness.observed.answered();
-    if is_healthy && let Some(log) = witness.log() {
-        return log
-            .all_findings()
-            .filter(|it| shows_no_own_fault(it, is_healthy) && it.id != RESTART_LOOP)
-            .collect();
-    }
-    Vec::new()
 }
 
 /// Whether the line names the member's id or address. A line that names no peer also counts if this

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use model::{MemberObservation, Metrics, Observation, Probe, ProbeErrorKind, ProcessState};
+use model::{Metrics, Observation, Probe, ProbeErrorKind, ProcessState};
 
 use super::ClusterView;
 use super::histogram::{Window, window};
@@ -91,8 +91,28 @@ pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
     let mut is_distorted = has_known_fault(&ClusterView::new(&later));
     for member in &mut combined.members {
         if let Some(old) = measured.members.iter().find(|it| it.id() == member.id()) {
-            copy_measurement(old, member);
-            is_distorted |= was_interrupted(old, member);
+            member.measurement.clone_from(&old.measurement);
+            let has_final_sample = old.measurement.as_ref().is_some_and(|it| it.has_metrics);
+            if let Probe::Answered { value: metrics, .. } = &mut member.metrics
+                && let Some(old_metrics) = old.metrics.value()
+            {
+                // Keep the new sample `now`. Set `before` to the sample from the start of the measurement, and
+                // `earlier` to the previous check's. If the measurement took no final sample, those two samples are
+                // still in `old_metrics.now` and `old_metrics.before`.
+                (metrics.before, metrics.earlier) = match has_final_sample {
+                    true => (old_metrics.before.clone(), old_metrics.earlier.clone()),
+                    false => (Some(old_metrics.now.clone()), old_metrics.before.clone()),
+                };
+                if let Some(measurement) = &mut member.measurement {
+                    measurement.has_metrics = true;
+                }
+            }
+            // The member may have been down at first, or have restarted since.
+            let was_down = old.status.error().map(|it| it.kind) == Some(ProbeErrorKind::Refused);
+            // `Lifetime` means that the two samples cannot be compared, as after a restart.
+            let has_restarted = old.metrics.value().is_some()
+                && member.metrics.value().map(window) == Some(Window::Lifetime);
+            is_distorted |= was_down || has_restarted;
         }
     }
     if !is_distorted {
@@ -101,34 +121,6 @@ pub fn combine(measured: &Observation, mut later: Observation) -> Observation {
     let note = "the measurement was discarded, because a member failed or restarted; this is the state after it";
     later.access.notes.push(note.to_owned());
     later
-}
-
-fn copy_measurement(old: &MemberObservation, member: &mut MemberObservation) {
-    member.measurement.clone_from(&old.measurement);
-    let has_final_sample = old.measurement.as_ref().is_some_and(|it| it.has_metrics);
-    if let Probe::Answered { value: metrics, .. } = &mut member.metrics
-        && let Some(old_metrics) = old.metrics.value()
-    {
-        // Keep the new sample `now`. Set `before` to the sample from the start of the measurement, and
-        // `earlier` to the previous check's. If the measurement took no final sample, those two samples are
-        // still in `old_metrics.now` and `old_metrics.before`.
-        (metrics.before, metrics.earlier) = match has_final_sample {
-            true => (old_metrics.before.clone(), old_metrics.earlier.clone()),
-            false => (Some(old_metrics.now.clone()), old_metrics.before.clone()),
-        };
-        if let Some(measurement) = &mut member.measurement {
-            measurement.has_metrics = true;
-        }
-    }
-}
-
-/// Whether the member was down at first, or has restarted since. `combined` holds the copied measurement.
-fn was_interrupted(old: &MemberObservation, combined: &MemberObservation) -> bool {
-    let was_down = old.status.error().map(|it| it.kind) == Some(ProbeErrorKind::Refused);
-    // `Lifetime` means that the two samples cannot be compared, as after a restart.
-    let has_restarted = old.metrics.value().is_some()
-        && combined.metrics.value().map(window) == Some(Window::Lifetime);
-    was_down || has_restarted
 }
 
 #[cfg(test)]

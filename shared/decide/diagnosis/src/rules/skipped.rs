@@ -18,7 +18,11 @@ pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
         if member.observed.answered() {
             member_entries = skipped_for_member(member);
         }
-        member_entries.extend(unknown_address(member));
+        // This also applies to a member that did not answer, because a changed address may be the cause.
+        if member.host().is_some() && member.node_addresses().is_empty() {
+            let reason = "`ip` is not installed or lists no address, or etcd's unit or manifest was not found";
+            member_entries.push(skipped(member, &["address"], reason));
+        }
         member_entries.extend(unread_recovery_lock(member));
         member_entries.extend(unread_node(member));
         if member.is_voter()
@@ -79,15 +83,6 @@ fn unread_recovery_lock(member: &MemberView<'_>) -> Option<SkippedChecks> {
     let reason = "its lock file is only read with `--ssh` or `--via local`";
     (was_recovered && member.host().is_none())
         .then(|| skipped(member, &["unfinished recovery"], reason))
-}
-
-/// Reports the address check as skipped if the node was read but showed no IP address. This also
-/// applies to a member that did not answer, because a changed address may be the cause.
-fn unknown_address(member: &MemberView<'_>) -> Option<SkippedChecks> {
-    let reason =
-        "`ip` is not installed or lists no address, or etcd's unit or manifest was not found";
-    (member.host().is_some() && member.node_addresses().is_empty())
-        .then(|| skipped(member, &["address"], reason))
 }
 
 /// Lists the checks that lack their input for a member that answered, grouped by reason.

@@ -20,20 +20,23 @@ pub(super) fn summary(view: &ClusterView<'_>, verdict: Verdict, findings: &[Find
     if let Some(cause) = outage::cause(view, findings).filter(|_| verdict == Verdict::Degraded) {
         return format!("no member could serve this check: {}", cause.title);
     }
-    let (healthy, tolerance) = (all_healthy_text(view), tolerance_text(view));
+    let healthy = match view.quorum.voters {
+        1 => "the only member is healthy".to_owned(),
+        n => format!("all {n} voting members are healthy"),
+    };
+    let tolerance = tolerance_text(view);
     match verdict {
         Verdict::Healthy => format!("{healthy}; {tolerance}"),
-        Verdict::Warning => format!("{healthy}; {tolerance}; {}", attention_text(findings)),
+        Verdict::Warning => {
+            let serious = findings.iter().filter(|f| f.severity >= Severity::Warning);
+            match grouped_by_problem(serious).len() {
+                1 => format!("{healthy}; {tolerance}; one finding needs attention"),
+                n => format!("{healthy}; {tolerance}; {n} findings need attention"),
+            }
+        }
         Verdict::Degraded => degraded_summary(view, findings),
         Verdict::QuorumLost => quorum_lost_summary(view),
         Verdict::Unknown => unknown_summary(view),
-    }
-}
-
-fn all_healthy_text(view: &ClusterView<'_>) -> String {
-    match view.quorum.voters {
-        1 => "the only member is healthy".to_owned(),
-        n => format!("all {n} voting members are healthy"),
     }
 }
 
@@ -42,15 +45,6 @@ fn tolerance_text(view: &ClusterView<'_>) -> String {
         i64::MIN..=0 => "the cluster cannot tolerate another failure".to_owned(),
         1 => "the cluster can tolerate one failure".to_owned(),
         n => format!("the cluster can tolerate {n} failures"),
-    }
-}
-
-fn attention_text(findings: &[Finding]) -> String {
-    let count =
-        grouped_by_problem(findings.iter().filter(|f| f.severity >= Severity::Warning)).len();
-    match count {
-        1 => "one finding needs attention".to_owned(),
-        n => format!("{n} findings need attention"),
     }
 }
 

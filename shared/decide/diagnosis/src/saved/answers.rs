@@ -73,13 +73,6 @@ fn strip_scheme(url: &str) -> &str {
     url.split_once("://").map_or(url, |(_, address)| address)
 }
 
-/// Returns the leader with the highest term. A member without a leader reports the ID 0.
-fn newest_named_leader(answers: &[&Answer]) -> Option<MemberId> {
-    let statuses = answers.iter().filter_map(|answer| answer.status());
-    let named = statuses.filter(|status| ![UNNAMED_LEADER, MemberId(0)].contains(&status.leader));
-    Some(named.max_by_key(|status| status.raft_term)?.leader)
-}
-
 /// Gives the member the state that etcdctl shows (`new`), unless the `logged` state contradicts it.
 fn reconcile(member: &mut SavedMember, logged: Option<&SavedState>, new: SavedState, text: String) {
     match logged {
@@ -112,7 +105,12 @@ impl Roster {
     /// member whose log and answer disagree becomes `Conflicting`.
     pub(super) fn add_answers(&mut self, answers: &[&Answer]) {
         let logged_states = Vec::from_iter(self.members.iter().map(|member| member.state));
-        let newest_leader = newest_named_leader(answers).unwrap_or(UNNAMED_LEADER);
+        let statuses = answers.iter().filter_map(|answer| answer.status());
+        // A member without a leader reports the ID 0.
+        let named = statuses.filter(|it| ![UNNAMED_LEADER, MemberId(0)].contains(&it.leader));
+        let newest_leader = named
+            .max_by_key(|it| it.raft_term)
+            .map_or(UNNAMED_LEADER, |it| it.leader);
         let mut states = Vec::from_iter(answers.iter().filter_map(|it| Some((*it, it.state()?))));
         // Apply failed connections first, so that they are overwritten if another node reached the member.
         states.sort_by_key(|(_, (state, _))| *state != SavedState::Unreachable);

@@ -48,11 +48,6 @@ fn lost_peers(log: &MemberLog) -> impl Iterator<Item = (MemberId, &Finding)> {
     })
 }
 
-/// Whether `log` reports `peer` as lost. If the ID of `peer` is unknown, any lost peer counts.
-fn cannot_reach(log: &MemberLog, peer: &MemberLog) -> bool {
-    lost_peers(log).any(|(id, _)| peer.id.is_none_or(|peer| peer == id.0))
-}
-
 /// Whether the writer of `log` has split from the writer of `peer`: it no longer lists the peer as a voter,
 /// while the peer still tries to reach it. The caller has checked that both have a leader.
 fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
@@ -74,7 +69,10 @@ fn has_split_from(log: &MemberLog, peer: &MemberLog) -> bool {
 /// Whether the writer of `log` seems to have been dead when `witness` logged `failure`, a failed connection.
 /// Had it been running, it would have logged the loss of `witness`, or gone on logging after the failure.
 fn is_silent_about(log: &MemberLog, witness: &MemberLog, failure: &Finding) -> bool {
-    !cannot_reach(log, witness) && !is_after(end_time(log), failure.last.time, MAX_LOG_SKEW)
+    // If the ID of `witness` is unknown, any lost peer counts.
+    let has_lost_witness =
+        lost_peers(log).any(|(id, _)| witness.id.is_none_or(|witness| witness == id.0));
+    !has_lost_witness && !is_after(end_time(log), failure.last.time, MAX_LOG_SKEW)
 }
 
 /// Whether the leader in `log` is still credible, although the writer of `failed_log` has failed. `log` must
@@ -257,20 +255,16 @@ impl Roster {
                     // A log that reports any lost peer may be another survivor's, so it is not doubted.
                     let mut silent_logs = latest.clone();
                     silent_logs.retain(|_, log| is_silent(log) && lost_peers(log).next().is_none());
-                    self.doubt_members_without_id(&silent_logs, id);
+                    // This member is unreachable and no log has its ID, so the writer of any silent log without
+                    // an ID may be that member.
+                    for position in silent_logs.keys() {
+                        let member = &mut self.members[*position];
+                        if member.id.is_none() && member.state == SavedState::Working {
+                            let detail = format!("has a log without a member ID, and may be {id}");
+                            member.set_state(SavedState::Unknown, detail);
+                        }
+                    }
                 }
-            }
-        }
-    }
-
-    /// Changes the state from `Working` to `Unknown` for each writer of `silent_logs` that has no ID. The
-    /// member `lost_peer` is unreachable and no log has its ID, so any of these writers may be that member.
-    fn doubt_members_without_id(&mut self, silent_logs: &LatestLogs<'_>, lost_peer: MemberId) {
-        for position in silent_logs.keys() {
-            let member = &mut self.members[*position];
-            if member.id.is_none() && member.state == SavedState::Working {
-                let detail = format!("has a log without a member ID, and may be {lost_peer}");
-                member.set_state(SavedState::Unknown, detail);
             }
         }
     }

@@ -63,14 +63,7 @@ impl Roster {
             access: AccessReport {
                 via: Via::Endpoints,
                 source: "saved files".to_owned(),
-                distribution: None,
-                flags: Vec::new(),
-                from_cache: None,
-                notes: Vec::new(),
-                without_process: Vec::new(),
-                failed_logins: Vec::new(),
-                reached_nodes: Vec::new(),
-                replaced_cluster: None,
+                ..AccessReport::default()
             },
             cluster_id: Some(ClusterId::default()),
             list_source: ListSource::Serializable {
@@ -80,11 +73,7 @@ impl Roster {
                 .zip(1..)
                 .map(|(member, number)| observe(member, MemberId(number), &alarms))
                 .collect(),
-            hash_revision: None,
-            contents: None,
-            unfinished_runs: Vec::new(),
-            kubernetes: None,
-            manifest_folders: Vec::new(),
+            ..Observation::default()
         }
     }
 

@@ -109,8 +109,12 @@ impl<'a> ClusterView<'a> {
         if member.observed.answered() || member.peer_port_answered() {
             return false;
         }
-        if let Some(uses_nat) = self.uses_nat() {
-            return !uses_nat;
+        // Behind NAT, a member responds although its node lacks its listed address. The first responding member
+        // whose node's addresses are known decides.
+        let has_listed_address =
+            |it: &MemberView<'_>| it.has_address(hosts(&it.listed()?.peer_urls).first()?);
+        if let Some(is_without_nat) = self.responding_members().find_map(has_listed_address) {
+            return is_without_nat;
         }
         // As a last resort, assume a move if etcd is unreachable while it listens on another node address.
         let unreachable = [ProbeErrorKind::DialTimeout, ProbeErrorKind::NoRoute];
@@ -119,15 +123,6 @@ impl<'a> ClusterView<'a> {
             && member.process_state() == ProcessState::Running
             && member.no_response_error(&unreachable).is_some()
             && listening.iter().any(is_on_node)
-    }
-
-    /// Whether the cluster is behind NAT: a member responds although its node lacks its listed address. The
-    /// first responding member whose node's addresses are known decides. `None` if there is no such member.
-    fn uses_nat(&self) -> Option<bool> {
-        self.responding_members().find_map(|member| {
-            let listed = hosts(&member.listed()?.peer_urls);
-            Some(!member.has_address(listed.first()?)?)
-        })
     }
 }
 

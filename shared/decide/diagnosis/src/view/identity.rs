@@ -150,10 +150,8 @@ impl<'a> ClusterView<'a> {
     /// connections, so neither one's health says anything.
     pub(crate) fn duplicated_peer(&self, member: &MemberView<'_>) -> Option<&MemberView<'a>> {
         let owner = self.member(member.storage()?.identity?.member)?;
-        let (own, other) = (
-            member.observed.process.as_ref()?,
-            owner.observed.process.as_ref()?,
-        );
+        let own = member.observed.process.as_ref()?;
+        let other = owner.observed.process.as_ref()?;
         let are_active = [own, other].iter().all(|it| {
             matches!(
                 it.state,

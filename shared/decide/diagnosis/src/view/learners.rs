@@ -30,7 +30,14 @@ pub(crate) fn stall_reason(view: &ClusterView<'_>, member: &MemberView<'_>) -> O
     if status.is_some_and(|s| s.leader.0 == 0 || s.errors.iter().any(|e| e.contains("no leader"))) {
         return Some(Stall::NoLeader);
     }
-    let is_overdue = started_long_ago(view, member);
+    let by_process = member.observed.process.as_ref().and_then(|p| p.started_at);
+    let started = by_process.map(|t| t.as_second()).or_else(|| {
+        let metrics = member.observed.metrics.value()?;
+        let second = metrics.now.process_start_seconds as i64;
+        (second > 0).then_some(second)
+    });
+    let is_overdue =
+        started.is_some_and(|s| view.now().as_second().saturating_sub(s) > STALLED_SECONDS);
     if fraction_of_leader_index(view, member).is_none_or(|share| share >= READY_SHARE) {
         return is_overdue.then_some(Stall::NotPromoted);
     }
@@ -79,21 +86,9 @@ fn disconnection(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Stal
     })
 }
 
-fn started_long_ago(view: &ClusterView<'_>, member: &MemberView<'_>) -> bool {
-    let by_process = member.observed.process.as_ref().and_then(|p| p.started_at);
-    let started = by_process.map(|t| t.as_second()).or_else(|| {
-        let metrics = member.observed.metrics.value()?;
-        #[allow(clippy::cast_possible_truncation)]
-        let second = metrics.now.process_start_seconds as i64;
-        (second > 0).then_some(second)
-    });
-    started.is_some_and(|s| view.now().as_second().saturating_sub(s) > STALLED_SECONDS)
-}
-
 fn fraction_of_leader_index(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<f64> {
     let learner = member.observed.status.value()?.raft_index;
     let leader = leader_index(view)?;
-    #[allow(clippy::cast_precision_loss)]
     (leader > 0).then(|| learner as f64 / leader as f64)
 }
 

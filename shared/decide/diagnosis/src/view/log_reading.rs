@@ -81,10 +81,8 @@ impl LogReading {
 
 /// Whether the member's files contradict its last error, as after its disk was mounted again.
 fn ran_on_other_data(member: &MemberObservation, diagnosis: &LogDiagnosis) -> Option<bool> {
-    let (cause, storage) = (
-        diagnosis.cause.as_ref()?,
-        member.process.as_ref()?.host.as_ref()?.storage.as_ref()?,
-    );
+    let cause = diagnosis.cause.as_ref()?;
+    let storage = member.process.as_ref()?.host.as_ref()?.storage.as_ref()?;
     let raft = storage
         .raft
         .as_ref()

@@ -65,7 +65,15 @@ impl Catalogue {
             let follows_peer_fault = blames_peer && hit.peers.is_empty();
             // Go reports a certificate that is not valid yet with "current time X is before Y".
             if finding.id == TLS_EXPIRED && finding.last.text.contains(" is before ") {
-                blame_clock(finding);
+                finding.cause =
+                    "a certificate is not valid yet, so this host's clock is probably behind"
+                        .to_owned();
+                finding.remedy =
+                    "Compare the current time in the message with the real time, and correct the \
+        clock. Renew the certificate only if this clock is right, and check the clock of the host \
+        that issued it first."
+                        .to_owned();
+                (finding.further.details, finding.command) = (None, None);
             } else if is_catching_up && finding.id == "timeout" {
                 // Requests can time out until the member has installed the leader's snapshot.
                 finding.severity = Severity::Warning;
@@ -185,14 +193,4 @@ fn period_seconds(hit: &Hit) -> Option<i128> {
     let is_regular = hit.recent.len() > 2 && longest - shortest <= 1;
     let is_retry = shortest < 5;
     (is_regular && !is_retry).then_some(shortest)
-}
-
-fn blame_clock(finding: &mut Finding) {
-    finding.cause =
-        "a certificate is not valid yet, so this host's clock is probably behind".to_owned();
-    finding.remedy = "Compare the current time in the message with the real time, and correct the \
-        clock. Renew the certificate only if this clock is right, and check the clock of the host \
-        that issued it first."
-        .to_owned();
-    (finding.further.details, finding.command) = (None, None);
 }

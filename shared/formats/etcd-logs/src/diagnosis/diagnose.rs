@@ -14,10 +14,10 @@ use super::finding::{
     has_mostly_waited, signature_finding, unrecognized_exit_finding, unresolved_count,
 };
 use super::notes::notes;
-use super::rank::{can_cause_exit, can_end_without_intervention, is_symptom_of, root_cause};
+use super::rank::{can_end_without_intervention, is_symptom_of, root_cause};
 use super::state;
 use super::types::{DiagnosedWindow, Finding, LogDiagnosis, Verdict};
-use crate::catalogue::{Catalogue, START_GROUP, Severity, Signature};
+use crate::catalogue::{Catalogue, Role, START_GROUP, Severity, Signature};
 use crate::scan::{ExitReporter, Failure, Hit, Scan};
 
 /// Slowness that ended this long before the end of the log is a minor finding.
@@ -68,10 +68,12 @@ impl Catalogue {
         let mut hits = Triage::default();
         for (signature, hit) in self.with_signatures(&scan.hits) {
             let stays_resolved = hit.is_resolved && !is_leader_flapping(signature, hit, scan);
-            if stays_resolved
-                || runs_despite(signature, scan)
-                || has_stopped_repeating(signature, hit, scan)
-            {
+            // etcd can work despite a start error, as it does beside a failed kubelet that does not manage it.
+            let has_exited = scan.run.failure.is_some() || scan.run.signal.is_some();
+            let runs_despite_it = signature.group == START_GROUP
+                && !has_exited
+                && state::shows_a_working_member(scan);
+            if stays_resolved || runs_despite_it || has_stopped_repeating(signature, hit, scan) {
                 hits.resolved.push((signature, hit));
             } else if is_health_check(hit)
                 || (is_minor(signature, hit, scan) && !is_stall_before_exit(hit, scan))
@@ -133,14 +135,32 @@ impl Catalogue {
             .filter(|(signature, _)| !is_cause(signature))
             .partition(|(signature, hit)| is_symptom(signature, hit, cause_signature, scan));
 
-        let mut verdict = state::verdict(scan).max(severity_verdict(cause.as_ref(), current));
+        // A signature that is usually a symptom (`echo`) affects the verdict only if it was chosen as the cause.
+        let independent = current.iter().filter(|(signature, _)| !signature.echo);
+        let severities = independent.map(|(signature, _)| signature.severity);
+        let worst = severities.chain(cause.as_ref().map(|it| it.severity)).max();
+        let mut verdict = state::verdict(scan).max(match worst {
+            None | Some(Severity::Info) => Verdict::Sound,
+            Some(Severity::Refused | Severity::Warning) => Verdict::Warning,
+            Some(Severity::Error | Severity::Critical | Severity::Offline | Severity::Fatal) => {
+                Verdict::Damaged
+            }
+        });
         // A wiped or force-started member can work and still have other data than its peers.
         if scan.identity.was_wiped() || scan.identity.has_discarded_entries {
             verdict = verdict.max(Verdict::Unknown);
         }
         let mut earlier = to_findings(&hits.resolved);
         let of_earlier_runs = to_findings(&self.with_signatures(&scan.earlier));
-        merge_earlier(&mut earlier, of_earlier_runs);
+        for finding in of_earlier_runs {
+            match earlier.iter_mut().find(|other| other.id == finding.id) {
+                Some(other) => {
+                    other.count += finding.count;
+                    other.first = finding.first;
+                }
+                None => earlier.push(finding),
+            }
+        }
         // An election or two belong to every start.
         earlier.retain(|it| it.id != "raft-election" || it.count > 2 * scan.stats.starts.max(1));
         LogDiagnosis {
@@ -179,12 +199,6 @@ fn is_symptom(signature: &Signature, hit: &Hit, cause: Option<&Signature>, scan:
     is_symptom_of(signature, cause) || hit.together_with.contains(&cause.id) || shares_exit
 }
 
-/// Whether etcd works despite a start error, as it does beside a failed kubelet that does not manage it.
-fn runs_despite(signature: &Signature, scan: &Scan) -> bool {
-    let has_exited = scan.run.failure.is_some() || scan.run.signal.is_some();
-    signature.group == START_GROUP && !has_exited && state::shows_a_working_member(scan)
-}
-
 fn is_excerpt(scan: &Scan) -> bool {
     scan.stats.starts == 0 && scan.stats.recognized_lines < EXCERPT_LINES
 }
@@ -195,7 +209,17 @@ fn is_excerpt(scan: &Scan) -> bool {
 fn is_rejected_health_check(hit: &Hit, scan: &Scan) -> bool {
     let names_a_member = !hit.peers.is_empty();
     let is_rejection = hit.last.text.contains("rejected connection");
-    if names_a_member || !is_rejection || !is_san_mismatch(hit) {
+    // A certificate's subject alternative names (SAN) can lack the caller's address.
+    const ERROR: &str = "does not match any of DNSNames";
+    let is_san_mismatch = match hit.id.as_str() {
+        "tls-san" => hit.captured.contains_key("names"),
+        // The error matches these instead if etcd 3.4 escapes its quotes or appends a failed reverse lookup.
+        "tls-bad-cert" | "net-dns" => {
+            hit.first.text.contains(ERROR) && hit.last.text.contains(ERROR)
+        }
+        _ => false,
+    };
+    if names_a_member || !is_rejection || !is_san_mismatch {
         return false;
     }
     let own_urls = scan.identity.client_urls.as_deref().unwrap_or_default();
@@ -204,19 +228,6 @@ fn is_rejected_health_check(hit: &Hit, scan: &Scan) -> bool {
     let mut pairs = hit.recent.windows(2);
     let has_pauses = pairs.any(|pair| pair[1].duration_since(pair[0]) > MAX_RETRY_GAP);
     hit.count < MIN_PEER_REJECTIONS || (is_from_own_node && has_pauses)
-}
-
-/// Whether a certificate's subject alternative names (SAN) lack the caller's address.
-fn is_san_mismatch(hit: &Hit) -> bool {
-    const ERROR: &str = "does not match any of DNSNames";
-    match hit.id.as_str() {
-        "tls-san" => hit.captured.contains_key("names"),
-        // The error matches these instead if etcd 3.4 escapes its quotes or appends a failed reverse lookup.
-        "tls-bad-cert" | "net-dns" => {
-            hit.first.text.contains(ERROR) && hit.last.text.contains(ERROR)
-        }
-        _ => false,
-    }
 }
 
 /// Returns the cause, or `None` if no signature qualifies. After a failed exit it tries,
@@ -245,7 +256,8 @@ fn choose_cause<'d>(current: &[SignatureHit<'d>], scan: &Scan) -> Option<&'d Sig
     let host_blames_etcd =
         failure.reporter == ExitReporter::Host && failure.evidence.text.contains("etcd");
     let explains_exit = |problem: &Signature, hit: &Hit| {
-        can_cause_exit(problem)
+        problem.role < Role::Refusal
+            && !problem.echo
             && is_shortly_before(hit, failure, scan)
             && (!is_unrecognized_error || (host_blames_etcd && problem.role.is_cause()))
     };
@@ -360,30 +372,4 @@ fn is_older_than(age: SignedDuration, time: Option<Timestamp>, scan: &Scan) -> b
 fn took_at_least_a_second(hit: &Hit) -> bool {
     let took = hit.captured.get("took").map_or("", String::as_str);
     matches!(took.as_bytes(), [.., b'0'..=b'9', b's'])
-}
-
-fn severity_verdict(cause: Option<&Finding>, current: &[SignatureHit<'_>]) -> Verdict {
-    // A signature that is usually a symptom (`echo`) affects the verdict only if it was chosen as the cause.
-    let independent = current.iter().filter(|(signature, _)| !signature.echo);
-    let severities = independent.map(|(signature, _)| signature.severity);
-    match severities.chain(cause.map(|cause| cause.severity)).max() {
-        None | Some(Severity::Info) => Verdict::Sound,
-        Some(Severity::Refused | Severity::Warning) => Verdict::Warning,
-        Some(Severity::Error | Severity::Critical | Severity::Offline | Severity::Fatal) => {
-            Verdict::Damaged
-        }
-    }
-}
-
-/// Adds the findings of earlier runs to those that were resolved in the last run.
-fn merge_earlier(resolved: &mut Vec<Finding>, older: Vec<Finding>) {
-    for finding in older {
-        match resolved.iter_mut().find(|other| other.id == finding.id) {
-            Some(other) => {
-                other.count += finding.count;
-                other.first = finding.first;
-            }
-            None => resolved.push(finding),
-        }
-    }
 }

@@ -15,22 +15,30 @@ use crate::scan::Scan;
 
 const SAVE_LOG_COMMAND: &str = "kubectl -n kube-system logs etcd-NODE > etcd.log";
 
+const CLIENT_PANIC: &str = "A client of etcd panicked on an error that it received. That is no exit of etcd, and shows no damage. Start the client again, and check the cluster:";
+/// A member that restarted without its data can work and still have other data than its peers.
+const WIPED: &str = "This member started with an empty data directory under an ID that it had used before, so it may lack data. Keep the other members' data directories, and compare the members:";
+const FORCED: &str = "This member was started with --force-new-cluster, which discarded entries of its log. Writes may be missing, or exist on only some members. Keep the other members' data directories, and compare the members:";
+
 /// A stop this soon after becoming ready is unusual, so its note gives the uptime.
 const SHORT_UPTIME_SECONDS: i64 = 600;
 
 /// Returns the notes that apply, in the order in which they are printed. `cause` is the catalogue's
 /// entry for the root cause.
 pub(super) fn notes(scan: &Scan, verdict: Verdict, cause: Option<&Signature>) -> Vec<Note> {
+    let unless_crashed = |applies: bool, text: &str| {
+        (applies && !has_crashed(scan)).then(|| note(text, check_cluster_command(scan)))
+    };
     let notes = [
         incomplete_log_note(scan),
         // An etcd that was never started has no log to ask for.
         unknown_state_note(scan, verdict).filter(|_| {
             cause.is_none_or(|it| it.group != START_GROUP && it.id != "rke2-kubelet-exits")
         }),
-        client_panic_note(scan),
+        unless_crashed(scan.run.has_client_panic, CLIENT_PANIC),
         sqlite_note(scan),
-        wiped_note(scan),
-        force_new_cluster_note(scan),
+        unless_crashed(scan.identity.was_wiped(), WIPED),
+        unless_crashed(scan.identity.has_discarded_entries, FORCED),
         stopped_note(scan),
         unknown_error_note(scan, verdict),
         salvage_note(scan, cause),
@@ -73,7 +81,9 @@ fn incomplete_log_note(scan: &Scan) -> Option<Note> {
 /// Explains why the log does not show whether the member works.
 fn unknown_state_note(scan: &Scan, verdict: Verdict) -> Option<Note> {
     let is_state_known = verdict == Verdict::Sound || has_crashed(scan);
-    if has_only_setup(scan) && !is_state_known {
+    let has_only_setup =
+        scan.stats.has_setup_lines && scan.stats.starts == 0 && !shows_a_working_member(scan);
+    if has_only_setup && !is_state_known {
         let text = "This log ends in the setup script of Bitnami's image, so it does not show whether etcd works. If the member is part of a StatefulSet, check the cluster:";
         return Some(note(text, check_cluster_command(scan)));
     }
@@ -96,29 +106,10 @@ fn unknown_state_note(scan: &Scan, verdict: Verdict) -> Option<Note> {
     lacks_evidence.then(|| note(text, check_cluster_command(scan)))
 }
 
-fn client_panic_note(scan: &Scan) -> Option<Note> {
-    let text = "A client of etcd panicked on an error that it received. That is no exit of etcd, and shows no damage. Start the client again, and check the cluster:";
-    (scan.run.has_client_panic && !has_crashed(scan))
-        .then(|| note(text, check_cluster_command(scan)))
-}
-
 /// A server that moves from SQLite to etcd logs both.
 fn sqlite_note(scan: &Scan) -> Option<Note> {
     let text = "This server uses SQLite, and runs no etcd. Read the rest of its log:";
     (scan.stats.has_sqlite && scan.stats.format.is_none()).then(|| note(text, "journalctl -u k3s"))
-}
-
-/// Warns that the member restarted without its data. It can work and still have other data than its peers.
-fn wiped_note(scan: &Scan) -> Option<Note> {
-    let text = "This member started with an empty data directory under an ID that it had used before, so it may lack data. Keep the other members' data directories, and compare the members:";
-    (scan.identity.was_wiped() && !has_crashed(scan))
-        .then(|| note(text, check_cluster_command(scan)))
-}
-
-fn force_new_cluster_note(scan: &Scan) -> Option<Note> {
-    let text = "This member was started with --force-new-cluster, which discarded entries of its log. Writes may be missing, or exist on only some members. Keep the other members' data directories, and compare the members:";
-    (scan.identity.has_discarded_entries && !has_crashed(scan))
-        .then(|| note(text, check_cluster_command(scan)))
 }
 
 /// Points to the supervisor's log, because etcd does not log who sent it a signal.
@@ -186,10 +177,6 @@ fn has_crashed(scan: &Scan) -> bool {
 /// Whether other programs, such as the API server, wrote all the lines about etcd.
 fn lacks_etcd_lines(scan: &Scan) -> bool {
     scan.stats.second_hand_lines == scan.stats.recognized_lines
-}
-
-fn has_only_setup(scan: &Scan) -> bool {
-    scan.stats.has_setup_lines && scan.stats.starts == 0 && !shows_a_working_member(scan)
 }
 
 fn check_cluster_command(scan: &Scan) -> String {

@@ -8,10 +8,6 @@ pub(super) fn can_end_without_intervention(signature: &Signature) -> bool {
     signature.role >= Role::Symptom
 }
 
-pub(super) fn can_cause_exit(signature: &Signature) -> bool {
-    signature.role < Role::Refusal && !signature.echo
-}
-
 /// Whether `other` is a symptom of `cause` when one etcd process logs both.
 pub(super) fn is_symptom_of(other: &Signature, cause: &Signature) -> bool {
     // Groups A to D cover the database, raft snapshots, the WAL and raft. Group E covers identity.

@@ -74,7 +74,6 @@ pub struct ExitNote {
     /// The description that the report prints.
     pub text: String,
     /// The line that shows a failure.
-    #[serde(default)]
     pub evidence: Option<Evidence>,
 }
 

@@ -69,7 +69,8 @@ fn hide_secret_values(text: &str) -> String {
         let end = match before_value.chars().next_back() {
             // A quoted secret can contain spaces and commas. In an empty value (`""`), no quote is open.
             Some(quote @ ('"' | '\'')) if !before_value.ends_with("\"\"") => {
-                closing_quote(value, quote)
+                let mut offsets = value.match_indices(quote).map(|(offset, _)| offset);
+                offsets.find(|offset| !value[..*offset].ends_with('\\'))
             }
             _ => {
                 value.find(|c: char| c.is_whitespace() || matches!(c, '"' | '\'' | ',' | '&' | ')'))
@@ -84,11 +85,6 @@ fn hide_secret_values(text: &str) -> String {
     }
     out.push_str(text.get(processed_bytes..).unwrap_or_default());
     out
-}
-
-fn closing_quote(value: &str, quote: char) -> Option<usize> {
-    let mut offsets = value.match_indices(quote).map(|(offset, _)| offset);
-    offsets.find(|offset| !value[..*offset].ends_with('\\'))
 }
 
 /// Returns the offset at which the value of the next secret begins. The search starts at `from`.

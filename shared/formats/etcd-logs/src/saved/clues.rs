@@ -71,10 +71,8 @@ impl Clues {
             self.anchor = Some((time, clock));
         }
         if let Some((day, clock)) = line.meta.day.zip(line.meta.undated_seconds) {
-            let (minutes, minute) = (
-                &mut self.minutes.0,
-                (i64::from(day) * DAY_SECONDS + i64::from(clock)) / 60,
-            );
+            let minutes = &mut self.minutes.0;
+            let minute = (i64::from(day) * DAY_SECONDS + i64::from(clock)) / 60;
             if minutes.len() < MAX_MINUTES && minutes.last().is_none_or(|last| last.1 != minute) {
                 minutes.push((number, minute));
             }

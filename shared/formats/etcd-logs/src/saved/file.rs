@@ -392,7 +392,8 @@ impl Router<'_> {
         }
         // A dump begins with Kubernetes objects, before any header.
         let is_preamble = self.section == Section::Unknown && next != Section::Unknown;
-        let is_fallback = self.section.is_fallback() || is_preamble;
+        let is_other = matches!(self.section, Section::OtherEtcd(_) | Section::System);
+        let is_fallback = is_other || is_preamble;
         let members = if is_fallback {
             &mut self.finished.fallback
         } else {
@@ -567,7 +568,15 @@ impl Router<'_> {
         });
         if !is_same_timeline {
             let label = truncate(label, MAX_LABEL_BYTES).to_owned();
-            self.select_timeline(&label)?;
+            let existing_index = self.timelines.iter().position(|it| it.label == label);
+            self.timeline_index = existing_index.unwrap_or(self.timelines.len());
+            if self.timeline_index == MAX_MEMBERS {
+                return Err(LogError::TooManyMembers);
+            }
+            if existing_index.is_none() {
+                let scanner = self.template.empty_clone();
+                self.timelines.push(Timeline::new(label, scanner));
+            }
         }
         let timeline = &mut self.timelines[self.timeline_index];
         if !timeline.has_prefixed_etcd_record && is_record && has_label {
@@ -600,19 +609,6 @@ impl Router<'_> {
                 meta: &meta,
                 candidates: &self.catalogue.candidates(text),
             })?;
-        }
-        Ok(())
-    }
-
-    fn select_timeline(&mut self, label: &str) -> Result<(), LogError> {
-        let existing_index = self.timelines.iter().position(|it| it.label == label);
-        self.timeline_index = existing_index.unwrap_or(self.timelines.len());
-        if self.timeline_index == MAX_MEMBERS {
-            return Err(LogError::TooManyMembers);
-        }
-        if existing_index.is_none() {
-            self.timelines
-                .push(Timeline::new(label.to_owned(), self.template.empty_clone()));
         }
         Ok(())
     }

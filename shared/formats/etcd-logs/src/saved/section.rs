@@ -70,8 +70,4 @@ impl Section {
             _ => Self::Unknown,
         })
     }
-
-    pub(super) fn is_fallback(&self) -> bool {
-        matches!(self, Self::OtherEtcd(_) | Self::System)
-    }
 }

@@ -40,7 +40,9 @@ impl UnitStatus {
             // This explanation names the program, and precedes the one that names the unit.
             _ if may_match
                 && line.text.contains(" could not be executed and failed")
-                && names_program(&line.text) =>
+                && ["/etcd ", "/k3s ", "/rke2 "]
+                    .iter()
+                    .any(|it| line.text.contains(it)) =>
             {
                 line.text.to_string()
             }
@@ -61,10 +63,4 @@ impl UnitStatus {
         exit.label = host.to_owned().into();
         Some((exit, number))
     }
-}
-
-fn names_program(text: &str) -> bool {
-    ["/etcd ", "/k3s ", "/rke2 "]
-        .iter()
-        .any(|it| text.contains(it))
 }

@@ -78,11 +78,6 @@ pub(super) fn blame_program(
     }
 }
 
-/// The functions in the `stacktrace` of a zap record, innermost first.
-pub(super) fn functions_in(stacktrace: &str) -> impl Iterator<Item = &str> {
-    stacktrace.lines().filter(|line| !line.starts_with('\t'))
-}
-
 /// Attributes a panic that matched no known problem (`failure.ids` is empty) to the file that was being
 /// decoded. Adds that problem's ID to `failure`, and returns one occurrence of it.
 pub(super) fn attribute_panic(failure: &mut Failure, panics: &[PanicTrace]) -> Option<Hit> {

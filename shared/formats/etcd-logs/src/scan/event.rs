@@ -121,7 +121,8 @@ impl Scanner<'_> {
         self.update_run(event, &values, line, record);
         if event.event == EventKind::Identity
             && let Some(id) = values.get("member")
-            && announces_empty_start(&record.message)
+            // With a write-ahead log, etcd says "restarting" instead.
+&& (record.message.starts_with("starting member ") || record.message.starts_with("starting local member"))
         {
             self.note_empty_start(id);
         }
@@ -217,7 +218,17 @@ impl Scanner<'_> {
                 self.identity.has_discarded_entries = true;
             }
             EventKind::Shutdown if self.run.summary.signal.is_none() => {
-                self.forget_unfinished_election();
+                // Drop a "no quorum" problem that has only just begun. A leader that stops hands over its role,
+                // so the unfinished election does not show a lost quorum.
+                let active = &mut self.run.active.by_signature;
+                let no_quorum = self.catalogue.no_quorum_index;
+                if let Some(since) = active.get(&no_quorum).and_then(Tally::first_time)
+                    && let Some(now) = self.time
+                    && self.run.leadership.leader_seen_at.is_some()
+                    && now.duration_since(since).as_secs() < JITTER_SECONDS
+                {
+                    active.remove(&no_quorum);
+                }
                 if record.message.starts_with("Stopping ") {
                     self.forget_exit_before_stop();
                 }
@@ -244,20 +255,6 @@ impl Scanner<'_> {
         }
         self.identity.empty_start_id = Some(sanitize(id));
         self.identity.has_discarded_entries = false;
-    }
-
-    /// At a shutdown, drops a "no quorum" problem that has only just begun. A leader that stops hands over
-    /// its role, so the unfinished election does not show a lost quorum.
-    fn forget_unfinished_election(&mut self) {
-        let active = &mut self.run.active.by_signature;
-        let no_quorum = self.catalogue.no_quorum_index;
-        if let Some(since) = active.get(&no_quorum).and_then(Tally::first_time)
-            && let Some(now) = self.time
-            && self.run.leadership.leader_seen_at.is_some()
-            && now.duration_since(since).as_secs() < JITTER_SECONDS
-        {
-            active.remove(&no_quorum);
-        }
     }
 
     /// systemd logs a stop after it has sent the signal, so k3s can report its exit first. It logs no stop of a
@@ -358,11 +355,6 @@ impl Scanner<'_> {
         }
         self.run.start_step = step;
     }
-}
-
-/// Whether etcd announces a start without a write-ahead log. With one, it says "restarting".
-fn announces_empty_start(message: &str) -> bool {
-    message.starts_with("starting member ") || message.starts_with("starting local member")
 }
 
 /// Whether a defragmentation freed more than a tenth of the new size. The logged change is then negative.

@@ -32,10 +32,8 @@ impl Scanner<'_> {
 
     /// Whether this segment also shows the exit and the active problems of `other`.
     pub(crate) fn shows_problems_of(&self, other: &Self) -> bool {
-        let (active, resolved) = (
-            &self.run.active.by_signature,
-            &self.run.resolved.by_signature,
-        );
+        let active = &self.run.active.by_signature;
+        let resolved = &self.run.resolved.by_signature;
         let has_signature = |index| active.contains_key(&index) || resolved.contains_key(&index);
         other.run.active.signature_indexes().all(has_signature)
             && (self.has_exited() || !other.has_exited())

@@ -141,10 +141,6 @@ impl Run {
         self.resolutions.iter().find(|known| known.event == event)
     }
 
-    pub(super) fn resolution_time(&self, event: ResolvingEvent) -> Option<Timestamp> {
-        self.resolution(event)?.time
-    }
-
     /// Takes over the alarms of an earlier run, because alarms survive a restart. If an event in this run
     /// ended an alarm, that alarm is resolved in `earlier` instead.
     pub(super) fn inherit_alarms(&mut self, catalogue: &Catalogue, earlier: &mut Self) {
@@ -174,7 +170,18 @@ impl Run {
 
     /// Adds a later segment of the same run. `overlaps` means that it starts before this one ends.
     pub(super) fn append(&mut self, catalogue: &Catalogue, mut later: Self, overlaps: bool) {
-        self.exchange_resolutions(catalogue, &mut later, overlaps);
+        // The events of `later` apply to this segment's problems. If the segments overlap in time, this
+        // segment's events apply to `later` too, and no event resolves a problem that was logged after it.
+        for resolution in &self.resolutions {
+            if overlaps && resolution.time.is_some() {
+                later.resolve_until(catalogue, resolution, resolution.time);
+            }
+        }
+        for resolution in &later.resolutions {
+            self.record_resolution(resolution);
+            let until = if overlaps { resolution.time } else { None };
+            self.resolve_until(catalogue, resolution, until);
+        }
 
         // Take over the signs that the member works.
         if later.leadership.leader_seen_at > self.leadership.leaderless_at {
@@ -222,21 +229,6 @@ impl Run {
         }
         self.summary.last_line = later.summary.last_line;
         self.member_id = later.member_id.or(self.member_id.take());
-    }
-
-    /// Applies the events of `later` to this segment's problems. If the segments overlap in time, this
-    /// segment's events apply to `later` too, and no event resolves a problem that was logged after it.
-    fn exchange_resolutions(&mut self, catalogue: &Catalogue, later: &mut Self, overlaps: bool) {
-        for resolution in &self.resolutions {
-            if overlaps && resolution.time.is_some() {
-                later.resolve_until(catalogue, resolution, resolution.time);
-            }
-        }
-        for resolution in &later.resolutions {
-            self.record_resolution(resolution);
-            let until = if overlaps { resolution.time } else { None };
-            self.resolve_until(catalogue, resolution, until);
-        }
     }
 
     /// Whether this etcd logs alarms, as releases up to 3.5 do. If the version is unknown, an active

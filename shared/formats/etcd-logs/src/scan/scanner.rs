@@ -13,7 +13,7 @@ use super::crash_site;
 use super::restarts::Restarts;
 use super::run::Run;
 use super::tally::Tallies;
-use super::types::{Identity, Line, LogStats, Scan, SignatureMatch};
+use super::types::{Hit, Identity, Line, LogStats, Scan, SignatureMatch};
 use crate::catalogue::{Candidate, Catalogue, Platform, Severity};
 use crate::error::LogError;
 use crate::format::{Header, Record, is_source_location};
@@ -277,7 +277,19 @@ impl<'c> Scanner<'c> {
         if is_unexplained {
             self.record_unmatched_line(line.number, &record, producer);
         }
-        self.count_if_cut(line, &record, is_unexplained);
+        // Count a line that has lost some of its text, and may therefore hide a problem.
+        let Header { level, format, .. } = record.header;
+        // `systemctl status` replaces the middle of a long line with dots.
+        let is_mid_word = |(_, after): (&str, &str)| after.starts_with(|c| c != ' ');
+        let is_ellipsized = is_unexplained
+            && level >= Some(Level::Warning)
+            && record.message.split_once("...").is_some_and(is_mid_word);
+        if record.truncated || line.meta.truncated || is_ellipsized {
+            self.stats.cut_lines += 1;
+            let may_be_problem =
+                level.is_none_or(|level| level >= Level::Warning) && format != Format::GoTrace;
+            self.run.summary.unreadable_warnings += u64::from(may_be_problem && is_unexplained);
+        }
         None
     }
 
@@ -309,23 +321,6 @@ impl<'c> Scanner<'c> {
             // Many programs write a date and text, so require a level or the prefix of Go's HTTP server.
             Format::GoLog => record.header.level.is_some() || record.message.starts_with("http"),
             _ => !record.message.is_empty(),
-        }
-    }
-
-    /// Counts a line that has lost some of its text, and may therefore hide a problem.
-    #[inline]
-    fn count_if_cut(&mut self, line: &Line<'_>, record: &Record<'_>, is_unexplained: bool) {
-        let Header { level, format, .. } = record.header;
-        // `systemctl status` replaces the middle of a long line with dots.
-        let is_mid_word = |(_, after): (&str, &str)| after.starts_with(|c| c != ' ');
-        let is_ellipsized = is_unexplained
-            && level >= Some(Level::Warning)
-            && record.message.split_once("...").is_some_and(is_mid_word);
-        if record.truncated || line.meta.truncated || is_ellipsized {
-            self.stats.cut_lines += 1;
-            let may_be_problem =
-                level.is_none_or(|level| level >= Level::Warning) && format != Format::GoTrace;
-            self.run.summary.unreadable_warnings += u64::from(may_be_problem && is_unexplained);
         }
     }
 
@@ -477,22 +472,17 @@ impl<'c> Scanner<'c> {
             restarting,
             stats: self.stats,
         };
-        if scan.stats.is_snap {
-            blame_confinement(&mut scan);
+        // A snap is denied every path outside its own directories, whoever owns that path.
+        let is_confined = |it: &&mut Hit| it.id == "perm" && !it.last.text.contains("/var/snap/");
+        if scan.stats.is_snap
+            && let Some(hit) = scan.hits.iter_mut().find(is_confined)
+        {
+            let in_exit = scan.run.failure.iter_mut().flat_map(|it| &mut it.ids);
+            for id in in_exit.filter(|id| *id == "perm").chain([&mut hit.id]) {
+                "confined".clone_into(id);
+            }
         }
         scan
-    }
-}
-
-/// A snap is denied every path outside its own directories, whoever owns that path.
-fn blame_confinement(scan: &mut Scan) {
-    let mut hits = scan.hits.iter_mut();
-    let Some(hit) = hits.find(|it| it.id == "perm" && !it.last.text.contains("/var/snap/")) else {
-        return;
-    };
-    let in_exit = scan.run.failure.iter_mut().flat_map(|it| &mut it.ids);
-    for id in in_exit.filter(|id| *id == "perm").chain([&mut hit.id]) {
-        "confined".clone_into(id);
     }
 }
 

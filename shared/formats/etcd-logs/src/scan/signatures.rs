@@ -10,7 +10,6 @@ use std::borrow::Cow;
 
 use jiff::SignedDuration;
 
-use super::crash_site::functions_in;
 use super::matches::{PEER_FIELDS, captured_values, matches_fragment, matches_record};
 use super::run::PEER_GROUP;
 use super::scanner::{MAX_FRAMES_PER_PANIC, Scanner};
@@ -47,14 +46,29 @@ impl Scanner<'_> {
     pub(super) fn apply_signatures(&mut self, line: &Line<'_>, record: &Record<'_>) -> bool {
         let mut matches = std::mem::take(&mut self.line_matches);
         let facts = self.find_matches(line, record, &mut matches);
-        let announces_exit = self.announces_exit(line, record);
+        // An old API server panics like this when etcd does not answer. If the log has a start of etcd,
+        // the panic is taken to be etcd's own.
+        // etcd returns an `etcdserver:` error to a client, which may panic with it.
+        let is_from_kubernetes = line.meta.producer == Producer::Kubernetes
+            || !self.has_own_records
+                && !self.has_bare_messages
+                && record.message.starts_with("panic: etcdserver: ")
+            || self.stats.starts == 0 && record.message == "panic: context deadline exceeded";
+        // A Kubernetes component's exit ends etcd only on k3s (`Rancher`), which runs both in one process.
+        let shares_process = self.stats.platform == Some(Platform::Rancher);
+        let announces_exit = record.header.is_fatal() && (!is_from_kubernetes || shares_process);
         // Errors are expected during the shutdown that follows a signal.
         let is_orderly_shutdown = self.run.summary.signal.is_some()
             && (!announces_exit || self.is_server_stopping() && !facts.has_problem_that_ends_etcd)
             && line.meta.producer != Producer::Starter;
         if !is_orderly_shutdown {
             if announces_exit || facts.has_problem_that_ends_etcd {
-                self.record_failure(line.number, record, &matches, exit_reporter(line));
+                let reporter = match line.meta.producer {
+                    Producer::SystemdExit => ExitReporter::Supervisor,
+                    program if program.is_other_program_about_etcd() => ExitReporter::Host,
+                    _ => ExitReporter::Etcd,
+                };
+                self.record_failure(line.number, record, &matches, reporter);
             } else {
                 self.run.continued_after_failure |= record.header.format.is_structured();
                 self.run.summary.has_client_panic |= record.header.format == Format::GoPanic;
@@ -181,21 +195,6 @@ impl Scanner<'_> {
         is_own || names_etcd(text)
     }
 
-    /// Whether the line's log level, `panic` or `fatal`, shows that etcd's process exits.
-    fn announces_exit(&self, line: &Line<'_>, record: &Record<'_>) -> bool {
-        // An old API server panics like this when etcd does not answer. If the log has a start of etcd,
-        // the panic is taken to be etcd's own.
-        // etcd returns an `etcdserver:` error to a client, which may panic with it.
-        let is_from_kubernetes = line.meta.producer == Producer::Kubernetes
-            || !self.has_own_records
-                && !self.has_bare_messages
-                && record.message.starts_with("panic: etcdserver: ")
-            || self.stats.starts == 0 && record.message == "panic: context deadline exceeded";
-        // A Kubernetes component's exit ends etcd only on k3s (`Rancher`), which runs both in one process.
-        let shares_process = self.stats.platform == Some(Platform::Rancher);
-        record.header.is_fatal() && (!is_from_kubernetes || shares_process)
-    }
-
     /// Whether a line reports NOSPACE shortly after a defragmentation. The alarm stays active until
     /// every member is defragmented, so such a line does not show that the repair failed.
     fn is_expected_alarm(&self, signature: &Signature, record: &Record<'_>) -> bool {
@@ -203,7 +202,7 @@ impl Scanner<'_> {
         if !self.run.summary.awaits_disarm || !signature.resolved_by.contains(&defrag) {
             return false;
         }
-        let since_defrag = self.time_since(self.run.resolution_time(defrag));
+        let since_defrag = self.time_since(self.run.resolution(defrag).and_then(|it| it.time));
         let is_recent = since_defrag.is_some_and(|elapsed| elapsed < DISARM_DELAY);
         // "raising alarm" is a new alarm, so the database is full again.
         is_recent && !record.message.contains("raising alarm")
@@ -242,7 +241,9 @@ impl Scanner<'_> {
         let caught = record.field("panic");
         if caught.is_some() && self.run.panics.len() < MAX_PANICS_PER_RUN {
             let stacktrace = unescape(record.stacktrace);
-            let functions = functions_in(&stacktrace).take(MAX_FRAMES_PER_PANIC);
+            // zap lists the functions innermost first, each followed by an indented line.
+            let functions = stacktrace.lines().filter(|line| !line.starts_with('\t'));
+            let functions = functions.take(MAX_FRAMES_PER_PANIC);
             self.run.panics.push(PanicTrace {
                 evidence: evidence.clone(),
                 functions: functions.map(sanitize).collect(),
@@ -379,15 +380,6 @@ impl Scanner<'_> {
             ),
             _ => {}
         }
-    }
-}
-
-/// Returns who reports the exit in `line`: systemd (`Supervisor`), k3s or RKE2 (`Host`), or etcd.
-fn exit_reporter(line: &Line<'_>) -> ExitReporter {
-    match line.meta.producer {
-        Producer::SystemdExit => ExitReporter::Supervisor,
-        program if program.is_other_program_about_etcd() => ExitReporter::Host,
-        _ => ExitReporter::Etcd,
     }
 }
 

@@ -13,7 +13,7 @@ use crate::line::{Format, Wrapper, sanitize};
 use crate::wrapper::LineMetadata;
 
 /// A log line that supports a finding.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Evidence {
     /// The file name, if several files were read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -27,7 +27,7 @@ pub struct Evidence {
 }
 
 /// All lines of one run that match one signature.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Hit {
     /// The id of the signature.
     pub id: String,
@@ -63,14 +63,7 @@ impl Hit {
             count,
             first: first.clone(),
             last: last.clone(),
-            captured: BTreeMap::new(),
-            peers: Vec::new(),
-            clients: Vec::new(),
-            together_with: Vec::new(),
-            serious_at: None,
-            lacks_reason: false,
-            is_resolved: false,
-            recent: Vec::new(),
+            ..Self::default()
         }
     }
 }

@@ -39,7 +39,13 @@ impl Copies {
             database,
             |key, revision| is_wanted(key, revision) || ObjectKey::prefix_in(key).is_some(),
             |key, revision, value| {
-                copies.note_cluster(key, value);
+                let rank = |prefix: &str| (prefix != DEFAULT_PREFIX, prefix.len());
+                let known = copies.cluster.as_ref();
+                if let Some(prefix) = ObjectKey::prefix_in(key)
+                    && known.is_none_or(|it| rank(prefix) < rank(&it.0))
+                {
+                    copies.cluster = Some((prefix.to_owned(), Value(value.to_vec())));
+                }
                 if is_wanted(key, revision) {
                     copies.add(key, revision, value);
                     is_full.set(copies.bytes > max_bytes);
@@ -65,18 +71,6 @@ impl Copies {
                 },
             );
             self.bytes += key.len() + value.len() + size_of::<Copy>();
-        }
-    }
-
-    fn note_cluster(&mut self, key: &[u8], value: &[u8]) {
-        let rank = |prefix: &str| (prefix != DEFAULT_PREFIX, prefix.len());
-        if let Some(prefix) = ObjectKey::prefix_in(key)
-            && self
-                .cluster
-                .as_ref()
-                .is_none_or(|it| rank(prefix) < rank(&it.0))
-        {
-            self.cluster = Some((prefix.to_owned(), Value(value.to_vec())));
         }
     }
 

@@ -112,7 +112,18 @@ fn create_directory(trial: &Trial) -> Result<PathBuf, Error> {
         .into_iter()
         .chain(trial.spare_directory.as_deref())
     {
-        remove_abandoned(parent);
+        // Delete the directories of trials whose inspector was killed.
+        for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
+            let age = || entry.metadata().ok()?.modified().ok()?.elapsed().ok();
+            if entry
+                .file_name()
+                .to_string_lossy()
+                .starts_with(&format!(".{PREFIX}-"))
+                && age() > Some(10 * TIME_LIMIT)
+            {
+                let _ = fs::remove_dir_all(entry.path());
+            }
+        }
         let free =
             rustix::fs::statvfs(parent).map_or(0, |it| it.f_bavail.saturating_mul(it.f_frsize));
         let nanoseconds = std::time::UNIX_EPOCH.elapsed()?.as_nanos();
@@ -131,21 +142,6 @@ fn create_directory(trial: &Trial) -> Result<PathBuf, Error> {
         (trial.bytes + SPARE_BYTES) / 1_000_000
     )
     .into())
-}
-
-/// Deletes the directories of trials whose inspector was killed.
-fn remove_abandoned(parent: &str) {
-    for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
-        let age = || entry.metadata().ok()?.modified().ok()?.elapsed().ok();
-        if entry
-            .file_name()
-            .to_string_lossy()
-            .starts_with(&format!(".{PREFIX}-"))
-            && age() > Some(10 * TIME_LIMIT)
-        {
-            let _ = fs::remove_dir_all(entry.path());
-        }
-    }
 }
 
 /// If the inspector is killed, the program's next line of output ends it.

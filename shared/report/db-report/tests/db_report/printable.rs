@@ -5,7 +5,7 @@
 use std::fs;
 use std::path::Path;
 
-use db_report::{FilesReport, InspectOptions, inspect, render, render_json};
+use db_report::{FilesReport, InspectOptions, inspect, render, render_backup_json};
 
 use crate::fuzzed::assert_printable;
 use crate::writer::{PAGE_BYTES, database, key_value, revision};
@@ -77,7 +77,7 @@ fn control_sequences_in_files_are_escaped() {
             let text = render(&report);
             assert_printable(&text);
             assert!(text.contains("\\u{202e}"), "{text}");
-            assert_printable(&render_json(&report));
+            assert_printable(&render_backup_json(&report, None));
         }
     }
 }
@@ -87,7 +87,8 @@ fn escaped_json_decodes_to_the_original_text() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("db");
     fs::write(&path, database_with_escapes()).unwrap();
-    let json: serde_json::Value = serde_json::from_str(&render_json(&inspect_path(&path))).unwrap();
+    let json: serde_json::Value =
+        serde_json::from_str(&render_backup_json(&inspect_path(&path), None)).unwrap();
     let identity = &json["database"]["state"]["identity"];
     assert_eq!(identity["members"][0]["peer_urls"][0], ESCAPES);
 }

@@ -31,19 +31,16 @@ pub(super) fn parse_line(line: &str, rows: &mut Vec<Row>) -> Option<()> {
         // A CORRUPT alarm can have the member ID 0, which etcdctl leaves out.
         rows.extend(parse_alarms(line).into_iter().map(Row::Alarm));
     } else if !is_border {
-        rows.push(parse_sentence(line).or_else(|| parse_columns(&split_simple_row(line)))?);
+        // In a row of `-w simple`, a trailing comma marks an empty last cell, because the line was trimmed.
+        let cells = line
+            .split(", ")
+            .flat_map(|cell| match cell.strip_suffix(',') {
+                Some(last) => vec![last, ""],
+                None => vec![cell],
+            });
+        rows.push(parse_sentence(line).or_else(|| parse_columns(&Vec::from_iter(cells)))?);
     }
     Some(())
-}
-
-/// Splits a row of `-w simple`. The line was trimmed, so a trailing comma marks an empty last cell.
-fn split_simple_row(line: &str) -> Vec<&str> {
-    line.split(", ")
-        .flat_map(|cell| match cell.strip_suffix(',') {
-            Some(last) => vec![last, ""],
-            None => vec![cell],
-        })
-        .collect()
 }
 
 fn parse_endpoint(text: &str) -> Option<String> {

@@ -14,6 +14,8 @@ pub use disk_space::{DiskSpace, RESERVED_PERCENT, free_bytes};
 pub use identity::{machine_name, user_name};
 pub use link::link_program;
 pub use lock::Lock;
-pub use private::{create_private_dir, private_executable, private_file, sync_dir};
+pub use private::{
+    create_private_dir, create_private_file, private_executable, private_file, sync_dir,
+};
 pub use prompt::{forbid_prompts, may_prompt};
 pub use signals::{hangup_signal, shutdown_signal};

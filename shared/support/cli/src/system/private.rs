@@ -3,13 +3,22 @@
 //! Creates files and directories that only their owner can read. On Windows, they inherit that
 //! restriction from the user's profile directory.
 
-use std::fs::{DirBuilder, OpenOptions};
+use std::fs::{DirBuilder, File, OpenOptions};
 use std::io;
 use std::path::Path;
 
 /// Returns options that create a file with mode 0600.
 pub fn private_file() -> OpenOptions {
     with_mode(0o600)
+}
+
+/// Opens a file for writing and empties it. A new one gets mode 0600.
+pub fn create_private_file(path: &Path) -> io::Result<File> {
+    private_file()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .open(path)
 }
 
 /// Returns options that create an executable with mode 0700.
@@ -28,7 +37,7 @@ pub fn create_private_dir(path: &Path) -> io::Result<()> {
 /// Syncs a directory so that its entries survive a crash. Windows needs no such call.
 pub fn sync_dir(path: &Path) -> io::Result<()> {
     if cfg!(unix) {
-        std::fs::File::open(path)?.sync_all()?;
+        File::open(path)?.sync_all()?;
     }
     Ok(())
 }

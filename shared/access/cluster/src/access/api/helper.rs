@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use base::error::ShownError;
 use kubernetes::helper_pod::{HelperPod, HelperPodError, HelperPodSpec, safe_name};
-use kubernetes::model::EtcdDeployment;
 use kubernetes::{ApiDiscovery, EtcdPod, KubeTarget};
 use machine::Machine;
 use model::{Distribution, ManifestFolder, NodeObservation};
@@ -33,15 +32,6 @@ const K3S_CLIENT_FILES: [&str; 3] = [
     "/var/lib/rancher/k3s/server/tls/etcd/client.crt",
     "/var/lib/rancher/k3s/server/tls/etcd/client.key",
 ];
-
-/// Returns the possible paths of the CA, client certificate and key on an etcd node, best first.
-fn certificate_files(etcd: &EtcdDeployment, pod: Option<&EtcdPod>) -> Vec<[String; 3]> {
-    let mut files = pod.map(EtcdPod::certificate_paths).unwrap_or_default();
-    if etcd.distribution == Some(Distribution::K3s) {
-        files.push(K3S_CLIENT_FILES.map(str::to_owned));
-    }
-    files
-}
 
 /// Returns the directories of these files, except those inside another of the directories.
 fn directories_to_mount(files: &[[String; 3]]) -> Vec<String> {
@@ -79,7 +69,15 @@ pub async fn open(
     given_tls: &TlsMaterial,
 ) -> Result<NodeHelper, ShownError> {
     let etcd = &discovery.etcd;
-    let node = choose_node(&discovery.observation.nodes, etcd).ok_or_else(|| {
+    let nodes = &discovery.observation.nodes;
+    let ready = || nodes.iter().filter(|node| node.ready == Some(true));
+    let has_running_pod = |node: &&NodeObservation| {
+        etcd.pods
+            .iter()
+            .any(|pod| pod.is_running() && pod.node.as_ref() == Some(&node.name))
+    };
+    let node = ready().find(has_running_pod).or_else(|| ready().next());
+    let node = node.ok_or_else(|| {
         ShownError::unknown("no etcd node is Ready, so no helper pod can run")
             .with_hint("see `kubectl get nodes`")
     })?;
@@ -96,7 +94,11 @@ pub async fn open(
                 "name one with `--helper-image IMAGE` (any image works, even one without a shell)",
             )
         })?;
-    let files = certificate_files(etcd, etcd_pod);
+    // The possible paths of the CA, client certificate and key on an etcd node, best first.
+    let mut files = etcd_pod.map(EtcdPod::certificate_paths).unwrap_or_default();
+    if etcd.distribution == Some(Distribution::K3s) {
+        files.push(K3S_CLIENT_FILES.map(str::to_owned));
+    }
     let mut directories = match given_tls.cert {
         None => directories_to_mount(&files),
         Some(_) => Vec::new(),
@@ -105,7 +107,12 @@ pub async fn open(
     if has_kubeadm_static_pods(&discovery.observation) {
         directories.push(MANIFEST_DIRECTORY.to_owned());
     }
-    let run = run_id();
+    // One id for the whole process lets every round of `--watch` reuse the helper pod.
+    static RUN: OnceLock<String> = OnceLock::new();
+    let now = jiff::Timestamp::now().as_second();
+    let run = RUN
+        .get_or_init(|| format!("health-{now}-{}", std::process::id()))
+        .clone();
     let name = format!("kubectl-etcd-{}", safe_name(&run));
     let program = helper_binary(settings, discovery.architectures.get(&node.name))?;
     let mut spec = HelperPodSpec {
@@ -118,10 +125,8 @@ pub async fn open(
         run_id: run,
         arguments: vec!["wait".to_owned()],
         host_directories: directories,
-        created_directories: Vec::new(),
-        host_files: Vec::new(),
-        host_pid: false,
         deadline_seconds: Some(POD_DEADLINE_SECONDS),
+        ..HelperPodSpec::default()
     };
     let helper = match HelperPod::start(target, &spec, &program).await {
         // The etcd pod's paths may not exist on the node. The helper can still open connections.
@@ -174,29 +179,6 @@ async fn read_manifests(machine: &dyn Machine, spec: &HelperPodSpec) -> Option<M
     let mut folder = timeout(HELPER_TIMEOUT, load).await.ok()??;
     folder.node = Some(spec.node.clone());
     machine.check_connection().is_ok().then_some(folder)
-}
-
-/// Returns one id for the whole process, so that every round of `--watch` reuses the helper pod.
-fn run_id() -> String {
-    static RUN: OnceLock<String> = OnceLock::new();
-    RUN.get_or_init(|| {
-        let now = jiff::Timestamp::now();
-        format!("health-{}-{}", now.as_second(), std::process::id())
-    })
-    .clone()
-}
-
-fn choose_node<'a>(
-    nodes: &'a [NodeObservation],
-    etcd: &EtcdDeployment,
-) -> Option<&'a NodeObservation> {
-    let ready = || nodes.iter().filter(|node| node.ready == Some(true));
-    let has_running_pod = |node: &&NodeObservation| {
-        etcd.pods
-            .iter()
-            .any(|pod| pod.is_running() && pod.node.as_ref() == Some(&node.name))
-    };
-    ready().find(has_running_pod).or_else(|| ready().next())
 }
 
 fn helper_binary(

@@ -82,11 +82,29 @@ pub async fn open(
 ) -> Result<ApiAccess, ShownError> {
     let etcd = &discovery.etcd;
     if settings.via == Some(Via::ApiHelper) {
-        return with_helper_pod(settings, target, discovery, given_tls).await;
+        // A helper pod supplies its node's certificates, and connects to members that have no etcd pod.
+        let helper = helper::open(settings, target, discovery, &given_tls).await?;
+        let streams = PodStreams::new(target, discovery, Some(helper.pod));
+        let note = format!("using a temporary helper pod on node {}", helper.node);
+        let access = ApiAccess {
+            via: Via::ApiHelper,
+            streams: Some(Arc::new(streams)),
+            manifest_folders: helper.manifests.into_iter().collect(),
+            notes: vec![note],
+            ..ApiAccess::new(helper.tls)
+        };
+        return Ok(access.advise_if_no_certificate(settings, GENERAL_ADVICE));
     }
     let method_needs_pods = settings.via.is_some_and(|via| via != Via::Api);
     if method_needs_pods && etcd.pods.is_empty() {
-        return Err(no_pods_error(settings.via, etcd));
+        let via = settings.via.map(|via| via.to_string()).unwrap_or_default();
+        return Err(ShownError::unknown(format!(
+            "`--via {via}` needs etcd pods, and there are none"
+        ))
+        .caused_by(format!("etcd is {}", etcd.description))
+        .with_hint(
+            "pass `--endpoints` with `--cacert`, `--cert` and `--key`, or `--docker-host`",
+        ));
     }
     let mut access = ApiAccess::new(given_tls);
     let etcdctl = PodEtcdctl::new(
@@ -179,27 +197,6 @@ fn without_certificate(
     Ok(access.advise_if_no_certificate(settings, advice))
 }
 
-/// Starts a helper pod. It supplies its node's certificates, and connects to members that have no etcd pod.
-async fn with_helper_pod(
-    settings: &Settings,
-    target: &Arc<KubeTarget>,
-    discovery: &ApiDiscovery,
-    given_tls: TlsMaterial,
-) -> Result<ApiAccess, ShownError> {
-    let helper = helper::open(settings, target, discovery, &given_tls).await?;
-    let streams = PodStreams::new(target, discovery, Some(helper.pod));
-    let note = format!("using a temporary helper pod on node {}", helper.node);
-    let access = ApiAccess {
-        via: Via::ApiHelper,
-        tls: helper.tls,
-        streams: Some(Arc::new(streams)),
-        etcdctl: None,
-        manifest_folders: helper.manifests.into_iter().collect(),
-        notes: vec![note],
-    };
-    Ok(access.advise_if_no_certificate(settings, GENERAL_ADVICE))
-}
-
 fn with_etcdctl(
     settings: &Settings,
     etcdctl: PodEtcdctl,
@@ -277,11 +274,4 @@ async fn read_certificate<'a>(
     client_certificate::best_index(&candidates)
         .map(|index| (candidates.swap_remove(index), source_pods[index]))
         .ok_or_else(|| first_error.unwrap_or_else(|| "no etcd pod is running".to_owned()))
-}
-
-fn no_pods_error(via: Option<Via>, etcd: &EtcdDeployment) -> ShownError {
-    let via = via.map(|via| via.to_string()).unwrap_or_default();
-    ShownError::unknown(format!("`--via {via}` needs etcd pods, and there are none"))
-        .caused_by(format!("etcd is {}", etcd.description))
-        .with_hint("pass `--endpoints` with `--cacert`, `--cert` and `--key`, or `--docker-host`")
 }

@@ -39,10 +39,8 @@ async fn read(target: &KubeTarget, pod: &mut EtcdPod, helper: &[u8]) -> Option<(
     };
     has_no_etcd().await?;
     let process = &mut pod.process;
-    let (data_dir, wal_dir) = (
-        process.config.get("data-dir")?.to_owned(),
-        process.config.urls("wal-dir").pop(),
-    );
+    let data_dir = process.config.get("data-dir")?.to_owned();
+    let wal_dir = process.config.urls("wal-dir").pop();
     let files = check_on(machine.as_ref(), &data_dir, wal_dir.as_deref()).await;
     let space = machine.space(&data_dir).await;
     machine.check_connection().ok()?;

@@ -105,17 +105,6 @@ impl ContainerRoutes {
             .iter()
             .any(|it| it.addresses.hosts.iter().any(|it| it == host))
     }
-
-    fn leading_to(&self, endpoint: &Endpoint) -> Vec<Arc<Route>> {
-        let mut routes = lock(&self.0).clone();
-        routes.retain(|route| match is_loopback_or_wildcard(&endpoint.host) {
-            true => {
-                route.addresses.owns_loopback && route.addresses.listener_for(endpoint).is_some()
-            }
-            false => route.addresses.has_address(endpoint),
-        });
-        routes
-    }
 }
 
 impl std::fmt::Debug for ContainerRoutes {
@@ -134,7 +123,14 @@ struct RoutedStreams {
 #[async_trait]
 impl StreamFactory for RoutedStreams {
     async fn open(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
-        let why = match &self.routes.leading_to(endpoint)[..] {
+        let mut routes = lock(&self.routes.0).clone();
+        routes.retain(|route| match is_loopback_or_wildcard(&endpoint.host) {
+            true => {
+                route.addresses.owns_loopback && route.addresses.listener_for(endpoint).is_some()
+            }
+            false => route.addresses.has_address(endpoint),
+        });
+        let why = match &routes[..] {
             [] => return self.other.open(endpoint).await,
             [route] => match route.connect(endpoint).await {
                 Ok(stream) => return Ok(stream),
@@ -224,10 +220,8 @@ impl Route {
     }
 
     async fn relay_for(&self, container: &Value) -> io::Result<Arc<dyn Machine>> {
-        let (mut relay, started_at) = (
-            self.relay.lock().await,
-            container["State"]["StartedAt"].clone(),
-        );
+        let mut relay = self.relay.lock().await;
+        let started_at = container["State"]["StartedAt"].clone();
         if let Some(relay) = relay
             .as_ref()
             .filter(|it| it.started_at == started_at && it.machine.check_connection().is_ok())

@@ -150,10 +150,8 @@ impl DiscoveredNodes {
             && self.download_rate().is_none()
             && let Some(machine) = self.machines().first().filter(|it| it.link().is_slow())
         {
-            let (began, sample) = (
-                Instant::now(),
-                machine.read_range("/dev/urandom", 0, 512 << 10),
-            );
+            let began = Instant::now();
+            let sample = machine.read_range("/dev/urandom", 0, 512 << 10);
             if let Ok(Ok(bytes)) = tokio::time::timeout(Duration::from_secs(10), sample).await {
                 let time = began.elapsed().saturating_sub(machine.link().round_trip);
                 *lock(&self.download_rate) =

@@ -11,7 +11,7 @@ use model::{Distribution, EtcdConfig, MovedManifest};
 use net::{Pem, TlsError, TlsMaterial};
 
 /// How etcd is set up on one machine.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Installation {
     /// `None` if etcd was set up without a known distribution.
     pub distribution: Option<Distribution>,

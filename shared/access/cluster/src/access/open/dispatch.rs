@@ -7,7 +7,7 @@ use std::sync::Arc;
 use base::error::ShownError;
 use base::log;
 use futures_util::future::LocalBoxFuture;
-use kubernetes::{KubeError, KubeLogin, current_context};
+use kubernetes::{KubeLogin, current_context};
 use model::Via;
 
 use super::Access;
@@ -76,7 +76,15 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         log::event(format_args!("access method: {via}, because {reason}"));
         via
     });
-    let via = check_kubeconfig(choice, kubeconfig_error, &settings)?;
+    // An unusable kubeconfig matters only if no method applies, or the method needs one.
+    let via = match (choice, kubeconfig_error.map(ShownError::from)) {
+        (Err(no_method), Some(error)) => {
+            let combined = no_method.caused_by(error.message());
+            Err(error.hints().iter().fold(combined, ShownError::with_hint))
+        }
+        (Ok(via), Some(error)) if needs_kubernetes(&settings, via) => Err(error),
+        (choice, _) => choice,
+    }?;
     let fell_back_to_api = via == Via::Api && settings.via.is_none() && !settings.has_kube_flags;
     let mut notes = Vec::new();
     if fell_back_to_api && let Some(why) = local_tls_error {
@@ -114,22 +122,6 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         Box::pin(context_owner::check(&access, context)).await?;
     }
     Ok(access)
-}
-
-/// Returns `choice`, but fails with `kubeconfig_error` if no method applies or the method needs a kubeconfig.
-fn check_kubeconfig(
-    choice: Result<Via, ShownError>,
-    kubeconfig_error: Option<KubeError>,
-    settings: &Settings,
-) -> Result<Via, ShownError> {
-    match (choice, kubeconfig_error.map(ShownError::from)) {
-        (Err(no_method), Some(error)) => {
-            let combined = no_method.caused_by(error.message());
-            Err(error.hints().iter().fold(combined, ShownError::with_hint))
-        }
-        (Ok(via), Some(error)) if needs_kubernetes(settings, via) => Err(error),
-        (choice, _) => choice,
-    }
 }
 
 /// Whether the access method cannot find the nodes without a kubeconfig.

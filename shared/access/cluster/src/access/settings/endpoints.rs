@@ -15,9 +15,7 @@ pub fn seeds(settings: &Settings) -> Result<Vec<Endpoint>, ShownError> {
     let mut seeds = Vec::new();
     for text in &settings.endpoints {
         let endpoint = Endpoint::parse(text, has_tls_setting(settings))?;
-        if !seeds.contains(&endpoint) {
-            seeds.push(endpoint);
-        }
+        base::list::add_new(&mut seeds, [endpoint]);
     }
     Ok(seeds)
 }

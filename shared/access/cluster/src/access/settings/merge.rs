@@ -152,7 +152,13 @@ impl Settings {
         }
         let insecure = etcd.insecure_skip_tls_verify
             || etcd_env("ETCDCTL_INSECURE_SKIP_TLS_VERIFY").is_some_and(is_true);
-        let timeout = |flag, name: &str| duration_setting(flag, name, environment);
+        let timeout = |flag, name: &str| match (flag, environment.get(name)) {
+            (Some(flag), _) => Ok(Some(flag)),
+            (None, Some(text)) => parse_duration(text).map(Some).map_err(|why| {
+                ShownError::usage(format!("the environment variable {name}: {why}"))
+            }),
+            (None, None) => Ok(None),
+        };
         Ok(Self {
             endpoints,
             endpoints_origin,
@@ -272,20 +278,6 @@ fn first_non_empty<T: Clone, const N: usize>(lists: [(&Vec<T>, Origin); N]) -> (
 /// Accepts the same spellings as Go's `strconv.ParseBool`.
 pub(super) fn is_true(text: &str) -> bool {
     matches!(text, "1" | "t" | "T" | "true" | "TRUE" | "True")
-}
-
-fn duration_setting(
-    flag: Option<Duration>,
-    name: &str,
-    environment: &Environment,
-) -> Result<Option<Duration>, ShownError> {
-    match (flag, environment.get(name)) {
-        (Some(flag), _) => Ok(Some(flag)),
-        (None, Some(text)) => parse_duration(text)
-            .map(Some)
-            .map_err(|why| ShownError::usage(format!("the environment variable {name}: {why}"))),
-        (None, None) => Ok(None),
-    }
 }
 
 /// Returns the etcd user, and the password if one was given.

@@ -34,24 +34,21 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let what = format!("{what}, according to the API server's --etcd-servers");
     let mut deployment = EtcdDeployment::without_pods(what, placement);
     deployment.endpoints = servers;
-    if let Some(urls) = events_servers(objects) {
-        deployment.notes.push(format!(
-            "the API server stores events in a second etcd; check it with `--endpoints {urls}`"
-        ));
-    }
-    Some(deployment)
-}
-
-/// Converts `--etcd-servers-overrides=/events#URL;URL` to a value for `--endpoints`.
-fn events_servers(objects: &ApiObjects) -> Option<String> {
+    // Convert `--etcd-servers-overrides=/events#URL;URL` to a value for `--endpoints`.
     let mut words = objects.api_servers().flat_map(command_words);
-    words.find_map(|word| {
+    let events_servers = words.find_map(|word| {
         let overrides = word.strip_prefix("--etcd-servers-overrides=")?;
         let urls = overrides
             .split(',')
             .find_map(|entry| entry.strip_prefix("/events#"))?;
         Some(urls.replace(';', ","))
-    })
+    });
+    if let Some(urls) = events_servers {
+        deployment.notes.push(format!(
+            "the API server stores events in a second etcd; check it with `--endpoints {urls}`"
+        ));
+    }
+    Some(deployment)
 }
 
 /// Returns each API server's node and the etcd URLs that the server connects to.

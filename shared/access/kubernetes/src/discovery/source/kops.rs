@@ -3,11 +3,10 @@
 //! Recognises the etcd of a kops cluster.
 
 use etcd_api::Endpoint;
-use k8s_openapi::api::core::v1::Pod;
 use model::EtcdConfig;
 
 use crate::model::pod::etcd_pod_with_container;
-use crate::model::{ApiObjects, EtcdDeployment, EtcdPod, Placement};
+use crate::model::{ApiObjects, EtcdDeployment, Placement};
 
 /// The client port of the cluster `main` (kops pkg/model/components/etcdmanager).
 const MAIN_CLIENT_PORT: u16 = 4001;
@@ -18,7 +17,11 @@ const OTHER_CLUSTERS: [(&str, u16); 2] = [("events", 4002), ("leases", 4004)];
 pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     let mut pods = Vec::new();
     for pod in objects.pods_with_label("kube-system", "k8s-app", "etcd-manager-main") {
-        let Some(mut manager) = manager_pod(pod) else {
+        // The only container of an etcd-manager pod runs etcd.
+        let container = pod.spec.as_ref().and_then(|spec| spec.containers.first());
+        let manager =
+            container.and_then(|it| etcd_pod_with_container(pod, it, &Default::default()));
+        let Some(mut manager) = manager else {
             continue;
         };
         // The container's arguments are those of etcd-manager, not of etcd.
@@ -63,13 +66,4 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
         }
     }
     Some(deployment)
-}
-
-/// Interprets an etcd-manager pod, whose only container runs etcd.
-fn manager_pod(pod: &Pod) -> Option<EtcdPod> {
-    etcd_pod_with_container(
-        pod,
-        pod.spec.as_ref()?.containers.first()?,
-        &Default::default(),
-    )
 }

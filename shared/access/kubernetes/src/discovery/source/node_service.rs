@@ -4,6 +4,7 @@
 
 use etcd_api::Endpoint;
 use k8s_openapi::api::core::v1::Node;
+use kube::ResourceExt as _;
 use model::Distribution;
 
 use crate::model::objects::node_label;
@@ -15,7 +16,7 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     if nodes.is_empty() {
         return None;
     }
-    let is_rke1 = |node: &&Node| annotation(node, "rke.cattle.io/internal-ip").is_some();
+    let is_rke1 = |node: &&Node| node.annotations().contains_key("rke.cattle.io/internal-ip");
     let (distribution, form) = if objects.any_version_contains("+k3s") {
         (Some(Distribution::K3s), "embedded in k3s")
     } else if nodes.iter().any(is_rke1) {
@@ -28,10 +29,6 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
     deployment.distribution = distribution;
     deployment.endpoints = default_endpoints(&nodes);
     Some(deployment)
-}
-
-fn annotation<'a>(node: &'a Node, name: &str) -> Option<&'a String> {
-    node.metadata.annotations.as_ref()?.get(name)
 }
 
 pub(crate) fn has_etcd_role(node: &Node) -> bool {

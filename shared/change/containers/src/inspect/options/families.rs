@@ -2,8 +2,6 @@
 //! Generates all options of `docker run`. A family is a group of related options, and a loss is a
 //! setting that no option can express.
 
-use serde_json::Value;
-
 use super::view::{OptionFamily, RequestView};
 use super::{
     devices, health, identity, logging, mounts, network, process, resources, run_only, security,
@@ -57,19 +55,13 @@ pub(in crate::inspect) fn unknown_fields(request: &CreateRequest) -> Vec<(String
             let known = FAMILIES.iter().any(handles) || IGNORED_FIELDS.contains(&name.as_str());
             if !known && !is_empty(value) {
                 // An unknown field may hold a secret.
-                let value = abbreviate(&mask_field(&name, value));
+                let mut value = mask_field(&name, value).to_string();
+                if let Some((end, _)) = value.char_indices().nth(60) {
+                    value.replace_range(end.., "…");
+                }
                 unknown.push((name, value));
             }
         }
     }
     unknown
-}
-
-/// Formats a value, truncated to 60 characters.
-fn abbreviate(value: &Value) -> String {
-    let text = value.to_string();
-    match text.char_indices().nth(60) {
-        Some((end, _)) => format!("{}…", text.get(..end).unwrap_or_default()),
-        None => text,
-    }
 }

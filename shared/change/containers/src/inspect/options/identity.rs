@@ -32,21 +32,6 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     if is_true(view.host_config("AutoRemove")) {
         spec.add_switch("--rm", "HostConfig.AutoRemove");
     }
-    add_restart_policy(view, spec);
-    for (key, value) in pairs(view.config("Labels")) {
-        add_key_value_option("--label", "Config.Labels", key, text(value), spec);
-    }
-    for (key, value) in pairs(view.host_config("Annotations")) {
-        let field = "HostConfig.Annotations";
-        add_key_value_option("--annotation", field, key, text(value), spec);
-    }
-    if view.is_set("HostConfig.ContainerIDFile") {
-        let why = "--cidfile is omitted, because docker fails if the file exists";
-        spec.add_harmless_loss("HostConfig.ContainerIDFile", why);
-    }
-}
-
-fn add_restart_policy(view: &RequestView<'_>, spec: &mut RunSpec) {
     let field = "HostConfig.RestartPolicy";
     let policy = view.host_config("RestartPolicy");
     let name = text(&policy["Name"]);
@@ -57,6 +42,17 @@ fn add_restart_policy(view: &RequestView<'_>, spec: &mut RunSpec) {
             spec.add_option("--restart", format!("on-failure:{count}"), field);
         }
         (name, _) => spec.add_option("--restart", name, field),
+    }
+    for (key, value) in pairs(view.config("Labels")) {
+        add_key_value_option("--label", "Config.Labels", key, text(value), spec);
+    }
+    for (key, value) in pairs(view.host_config("Annotations")) {
+        let field = "HostConfig.Annotations";
+        add_key_value_option("--annotation", field, key, text(value), spec);
+    }
+    if view.is_set("HostConfig.ContainerIDFile") {
+        let why = "--cidfile is omitted, because docker fails if the file exists";
+        spec.add_harmless_loss("HostConfig.ContainerIDFile", why);
     }
 }
 

@@ -46,10 +46,27 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
         spec.add_harmless_loss("HostConfig.NetworkMode", why);
         mode = &first.network;
     }
-    add_builtin_mode(view, mode, spec);
+    // Engines from API 1.45 on write "bridge" for what was "default" before.
+    let is_default = mode.is_empty()
+        || mode == "default"
+        || (mode == "bridge" && (view.facts.supports_api(1, 45) || view.facts.podman))
+        // Without root, Podman defaults to pasta or slirp4netns.
+        && !(view.facts.podman && view.facts.rootless);
+    // `network_csv` handles user-defined networks.
+    if !is_default && !is_user_defined(mode) {
+        spec.add_option("--network", mode, "HostConfig.NetworkMode");
+    }
     network_csv::emit(view, mode, spec);
     for link in texts(view.host_config("Links")) {
-        spec.add_option("--link", link_value(link), "HostConfig.Links");
+        // The stored `/source:/container/alias` becomes `source:alias`. Other forms are unchanged.
+        let value = match link.split_once(':') {
+            Some((source, target)) if source.starts_with('/') => {
+                let alias = target.rsplit('/').next().unwrap_or(target);
+                format!("{}:{alias}", source.trim_start_matches('/'))
+            }
+            _ => link.to_owned(),
+        };
+        spec.add_option("--link", value, "HostConfig.Links");
     }
     add_published_ports(view, spec);
     let bindings = view.host_config("PortBindings");
@@ -71,31 +88,6 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
             }
             spec.add_option(option, value, field);
         }
-    }
-}
-
-/// Adds `--network` for a mode such as `host`. `network_csv` handles user-defined networks.
-fn add_builtin_mode(view: &RequestView<'_>, mode: &str, spec: &mut RunSpec) {
-    // Engines from API 1.45 on write "bridge" for what was "default" before.
-    let is_default = mode.is_empty()
-        || mode == "default"
-        || (mode == "bridge" && (view.facts.supports_api(1, 45) || view.facts.podman))
-            // Without root, Podman defaults to pasta or slirp4netns.
-            && !(view.facts.podman && view.facts.rootless);
-    if is_default || is_user_defined(mode) {
-        return;
-    }
-    spec.add_option("--network", mode, "HostConfig.NetworkMode");
-}
-
-/// Converts the stored `/source:/container/alias` to `source:alias`. Other forms are unchanged.
-fn link_value(stored: &str) -> String {
-    match stored.split_once(':') {
-        Some((source, target)) if source.starts_with('/') => {
-            let alias = target.rsplit('/').next().unwrap_or(target);
-            format!("{}:{alias}", source.trim_start_matches('/'))
-        }
-        _ => stored.to_owned(),
     }
 }
 

@@ -27,38 +27,20 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     view.add_if_set("--user", "Config.User", spec);
     view.add_if_set("--workdir", "Config.WorkingDir", spec);
     for entry in texts(view.config("Env")) {
-        add_env_option(entry, spec);
-    }
-    add_entrypoint_and_command(view, spec);
-    view.add_if_set("--stop-signal", "Config.StopSignal", spec);
-    // Zero is not the default. It kills the container immediately.
-    if let Some(seconds) = view.config("StopTimeout").as_i64() {
-        spec.add_option("--stop-timeout", seconds.to_string(), "Config.StopTimeout");
-    }
-    match view.host_config("Init") {
-        Value::Bool(true) => spec.add_switch("--init", "HostConfig.Init"),
-        Value::Bool(false) => spec.add_switch("--init=false", "HostConfig.Init"),
-        _ => {}
-    }
-}
-
-fn add_env_option(entry: &str, spec: &mut RunSpec) {
-    match entry.split_once('=') {
-        _ if entry.is_empty() || entry.starts_with('=') => {
-            let why = format!("no option can set {entry:?}, which has no name");
-            spec.add_loss("Config.Env", why);
-        }
-        Some(_) => spec.add_option("--env", entry, "Config.Env"),
-        None => {
-            // The CLI would copy the variable from the caller's environment, so unset it there.
-            spec.add_option("--env", entry, "Config.Env");
-            spec.unset_variables.push(entry.replace('\0', ""));
+        match entry.split_once('=') {
+            _ if entry.is_empty() || entry.starts_with('=') => {
+                let why = format!("no option can set {entry:?}, which has no name");
+                spec.add_loss("Config.Env", why);
+            }
+            Some(_) => spec.add_option("--env", entry, "Config.Env"),
+            None => {
+                // The CLI would copy the variable from the caller's environment, so unset it there.
+                spec.add_option("--env", entry, "Config.Env");
+                spec.unset_variables.push(entry.replace('\0', ""));
+            }
         }
     }
-}
-
-/// Adds `--entrypoint` if the request overrides the image's, and sets the words after the image.
-fn add_entrypoint_and_command(view: &RequestView<'_>, spec: &mut RunSpec) {
+    // `--entrypoint` is only needed if the request overrides the image's.
     let entrypoint = strings(view.config("Entrypoint"));
     let mut command = strings(view.config("Cmd")).unwrap_or_default();
     match entrypoint.as_deref() {
@@ -80,4 +62,14 @@ fn add_entrypoint_and_command(view: &RequestView<'_>, spec: &mut RunSpec) {
         .into_iter()
         .map(|word| spec.strip_nul(word, "Config.Cmd"))
         .collect();
+    view.add_if_set("--stop-signal", "Config.StopSignal", spec);
+    // Zero is not the default. It kills the container immediately.
+    if let Some(seconds) = view.config("StopTimeout").as_i64() {
+        spec.add_option("--stop-timeout", seconds.to_string(), "Config.StopTimeout");
+    }
+    match view.host_config("Init") {
+        Value::Bool(true) => spec.add_switch("--init", "HostConfig.Init"),
+        Value::Bool(false) => spec.add_switch("--init=false", "HostConfig.Init"),
+        _ => {}
+    }
 }

@@ -51,7 +51,20 @@ fn emit(view: &RequestView<'_>, spec: &mut RunSpec) {
     for value in texts(view.host_config("SecurityOpt")) {
         add_security_option(value, spec);
     }
-    add_system_paths(view, spec);
+    // The CLI sends `systempaths=unconfined` as empty lists in `MaskedPaths` and `ReadonlyPaths`. Any other
+    // change to those lists is a loss. It is harmless if it only adds paths that a newer engine may have added
+    // by default (`extended_fields`).
+    let paths = system_paths_of(&view.request.host_config);
+    if paths.unconfined {
+        let field = "HostConfig.MaskedPaths";
+        spec.add_option("--security-opt", "systempaths=unconfined", field);
+    }
+    for field in paths.custom_fields {
+        spec.add_loss(field, "no option sets individual paths");
+    }
+    for field in paths.extended_fields {
+        spec.add_harmless_loss(field, EXTRA_PATHS_NOTE);
+    }
     view.add_if_set("--userns", "HostConfig.UsernsMode", spec);
     view.add_if_set("--uts", "HostConfig.UTSMode", spec);
     view.add_if_set("--pid", "HostConfig.PidMode", spec);
@@ -102,22 +115,5 @@ fn add_security_option(value: &str, spec: &mut RunSpec) {
             spec.add_file_option("--security-opt", "seccomp=", profile, field);
         }
         _ => spec.add_option("--security-opt", value, field),
-    }
-}
-
-/// Adds `systempaths=unconfined` if `MaskedPaths` and `ReadonlyPaths` are both empty lists, which is how
-/// the CLI sends it. Any other change to those lists is a loss. It is harmless if it only adds paths that a
-/// newer engine may have added by default (`extended_fields`).
-fn add_system_paths(view: &RequestView<'_>, spec: &mut RunSpec) {
-    let paths = system_paths_of(&view.request.host_config);
-    if paths.unconfined {
-        let field = "HostConfig.MaskedPaths";
-        spec.add_option("--security-opt", "systempaths=unconfined", field);
-    }
-    for field in paths.custom_fields {
-        spec.add_loss(field, "no option sets individual paths");
-    }
-    for field in paths.extended_fields {
-        spec.add_harmless_loss(field, EXTRA_PATHS_NOTE);
     }
 }

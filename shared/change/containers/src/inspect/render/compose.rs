@@ -28,7 +28,16 @@ pub fn compose(
         file.losses.extend(request.losses.iter().cloned());
         add_service(request, facts, &mut file);
         let service = escape_dollars(Value::Object(std::mem::take(&mut file.service)));
-        services.insert(service_name(&request.name, &services), service);
+        // Derive a unique service name. Compose allows fewer characters than a container's name can have.
+        let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
+        let mut name: String = request.name.chars().filter(|c| is_valid(*c)).collect();
+        if name.is_empty() {
+            name.push_str("app");
+        }
+        while services.contains_key(&name) {
+            name.push('_');
+        }
+        services.insert(name, service);
     }
     let mut root = Map::new();
     root.insert("services".to_owned(), Value::Object(services));
@@ -44,19 +53,6 @@ pub fn compose(
     };
     let document = yaml::write(&Value::Object(root));
     (format!("{header}{document}"), file.losses)
-}
-
-/// Derives a unique service name. Compose allows fewer characters than a container's name can have.
-fn service_name(name: &str, taken: &Map<String, Value>) -> String {
-    let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.');
-    let mut base: String = name.chars().filter(|c| is_valid(*c)).collect();
-    if base.is_empty() {
-        base.push_str("app");
-    }
-    while taken.contains_key(&base) {
-        base.push('_');
-    }
-    base
 }
 
 /// Doubles every `$` to prevent interpolation. Compose does not interpolate keys.
@@ -91,11 +87,32 @@ fn add_service(request: &CreateRequest, facts: &EngineFacts, file: &mut ComposeF
             file.set(key, json!(true));
         }
     }
-    add_entrypoint_and_command(request, file);
-    add_environment(config("Env"), file);
+    match list(config("Entrypoint")) {
+        [Value::String(only)] if only.is_empty() => {
+            // `[""]` clears the entrypoint. Compose writes that as `[]`, which `set` would skip.
+            file.service.insert("entrypoint".to_owned(), json!([]));
+        }
+        [] => {}
+        words => file.set("entrypoint", json!(words)),
+    }
+    file.set("command", config("Cmd").clone());
+    let env = texts(config("Env"));
+    if env.iter().any(|entry| !entry.contains('=')) {
+        let why = "compose reads a variable without a value from the caller's environment";
+        file.add_loss("Config.Env", why);
+    }
+    file.set("environment", json!(env));
     // Use a map, because a label's name may contain "=".
     file.set("labels", config("Labels").clone());
-    report_stream_losses(request, file);
+    if is_true(config("StdinOnce")) {
+        let why = "compose leaves stdin open after the first client";
+        file.add_loss("Config.StdinOnce", why);
+    }
+    let streams = ["AttachStdin", "AttachStdout", "AttachStderr"];
+    if streams.iter().any(|key| is_true(config(key))) {
+        let why = "compose runs it detached; this only affects how a client attaches";
+        file.add_harmless_loss("Config.AttachStdout", why);
+    }
     for (field, value) in unknown_fields(request) {
         file.add_loss(&field, format!("compose has no key to set it to {value}"));
     }
@@ -107,7 +124,13 @@ fn add_service(request: &CreateRequest, facts: &EngineFacts, file: &mut ComposeF
         file.set("stop_grace_period", json!(format!("{seconds}s")));
     }
     add_health_check(config("Healthcheck"), file);
-    add_restart_policy(host("RestartPolicy"), file);
+    let policy = host("RestartPolicy");
+    let count = int(&policy["MaximumRetryCount"]);
+    match text(&policy["Name"]) {
+        "" | "no" => {}
+        "on-failure" if count > 0 => file.set("restart", json!(format!("on-failure:{count}"))),
+        name => file.set("restart", json!(name)),
+    }
     if is_true(host("AutoRemove")) {
         file.add_loss("HostConfig.AutoRemove", "compose has no --rm");
     }
@@ -126,41 +149,6 @@ fn add_service(request: &CreateRequest, facts: &EngineFacts, file: &mut ComposeF
         }
         file.set("logging", Value::Object(logging));
     }
-}
-
-fn report_stream_losses(request: &CreateRequest, file: &mut ComposeFile) {
-    let config = |key: &str| map_get(&request.config, key);
-    if is_true(config("StdinOnce")) {
-        let why = "compose leaves stdin open after the first client";
-        file.add_loss("Config.StdinOnce", why);
-    }
-    let streams = ["AttachStdin", "AttachStdout", "AttachStderr"];
-    if streams.iter().any(|key| is_true(config(key))) {
-        let why = "compose runs it detached; this only affects how a client attaches";
-        file.add_harmless_loss("Config.AttachStdout", why);
-    }
-}
-
-fn add_entrypoint_and_command(request: &CreateRequest, file: &mut ComposeFile) {
-    let entrypoint = map_get(&request.config, "Entrypoint");
-    match list(entrypoint) {
-        [Value::String(only)] if only.is_empty() => {
-            // `[""]` clears the entrypoint. Compose writes that as `[]`, which `set` would skip.
-            file.service.insert("entrypoint".to_owned(), json!([]));
-        }
-        [] => {}
-        words => file.set("entrypoint", json!(words)),
-    }
-    file.set("command", map_get(&request.config, "Cmd").clone());
-}
-
-fn add_environment(env: &Value, file: &mut ComposeFile) {
-    let env = texts(env);
-    if env.iter().any(|entry| !entry.contains('=')) {
-        let why = "compose reads a variable without a value from the caller's environment";
-        file.add_loss("Config.Env", why);
-    }
-    file.set("environment", json!(env));
 }
 
 /// Sets `healthcheck`. The test `NONE` disables it, and a zero timing or count means unset.
@@ -186,15 +174,6 @@ fn add_health_check(health: &Value, file: &mut ComposeFile) {
         check.insert("retries".to_owned(), health["Retries"].clone());
     }
     file.set("healthcheck", Value::Object(check));
-}
-
-fn add_restart_policy(policy: &Value, file: &mut ComposeFile) {
-    let count = int(&policy["MaximumRetryCount"]);
-    match text(&policy["Name"]) {
-        "" | "no" => {}
-        "on-failure" if count > 0 => file.set("restart", json!(format!("on-failure:{count}"))),
-        name => file.set("restart", json!(name)),
-    }
 }
 
 /// Joins the existing user-defined networks, or else sets `network_mode`. The default mode is

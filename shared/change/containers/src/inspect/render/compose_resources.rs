@@ -102,7 +102,12 @@ pub(super) fn add(request: &CreateRequest, facts: &EngineFacts, file: &mut Compo
         file.set("runtime", json!(runtime));
     }
     add_security_options(request, file);
-    add_ulimits(host("Ulimits"), file);
+    let mut ulimits = Map::new();
+    for ulimit in list(host("Ulimits")) {
+        let limits = json!({ "soft": &ulimit["Soft"], "hard": &ulimit["Hard"] });
+        ulimits.insert(text(&ulimit["Name"]).to_owned(), limits);
+    }
+    file.set("ulimits", Value::Object(ulimits));
     add_block_io_limits(request, file);
     add_devices(request, file);
 }
@@ -133,17 +138,6 @@ fn add_security_options(request: &CreateRequest, file: &mut ComposeFile) {
         file.add_harmless_loss(field, EXTRA_PATHS_NOTE);
     }
     file.set("security_opt", Value::Array(options));
-}
-
-fn add_ulimits(ulimits: &Value, file: &mut ComposeFile) {
-    let map: Map<String, Value> = list(ulimits)
-        .iter()
-        .map(|ulimit| {
-            let limits = json!({ "soft": &ulimit["Soft"], "hard": &ulimit["Hard"] });
-            (text(&ulimit["Name"]).to_owned(), limits)
-        })
-        .collect();
-    file.set("ulimits", Value::Object(map));
 }
 
 fn add_block_io_limits(request: &CreateRequest, file: &mut ComposeFile) {

@@ -3,7 +3,7 @@
 
 use base::shell::quote;
 
-use crate::inspect::spec::{NetworkConnect, RunSpec, Value};
+use crate::inspect::spec::{RunSpec, Value};
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ShellStyle {
@@ -82,18 +82,14 @@ pub fn shell(spec: &RunSpec, style: ShellStyle) -> String {
             ));
         }
         text.push_str(and_then);
-        text.push_str(&connect_line(program, connect, &spec.name));
+        text += &format!("{program} network connect");
+        for (option, value) in &connect.options {
+            text += &format!(" {option} {}", quote(value));
+        }
+        text += &format!(" {} {}", quote(&connect.network), quote(&spec.name));
     }
     if style.verb == Verb::Run && !is_single_run {
         text.push_str(&format!("{and_then}{program} start {}", quote(&spec.name)));
     }
     text
-}
-
-fn connect_line(program: &str, connect: &NetworkConnect, name: &str) -> String {
-    let mut text = format!("{program} network connect");
-    for (option, value) in &connect.options {
-        text.push_str(&format!(" {option} {}", quote(value)));
-    }
-    text + &format!(" {} {}", quote(&connect.network), quote(name))
 }

@@ -17,7 +17,19 @@ fn write_block(value: &Value, depth: usize, out: &mut String) {
     match value {
         Value::Object(map) if !map.is_empty() => {
             for (key, value) in map {
-                out.push_str(&format!("{indent}{}:", key_text(key)));
+                // A key is quoted, unless it is a lower-case word that YAML reads as a string.
+                let plain = !key.is_empty()
+                    && key.chars().all(|c| c.is_ascii_lowercase() || c == '_')
+                    && !matches!(
+                        key.as_str(),
+                        "y" | "n" | "yes" | "no" | "on" | "off" | "true" | "false" | "null"
+                    );
+                let key = if plain {
+                    key.to_owned()
+                } else {
+                    scalar(&Value::from(key.as_str()))
+                };
+                out.push_str(&format!("{indent}{key}:"));
                 write_child(value, depth, out);
             }
         }
@@ -52,21 +64,6 @@ fn write_child(value: &Value, depth: usize, out: &mut String) {
         write_block(value, depth + 1, out);
     } else {
         out.push_str(&format!(" {}\n", scalar(value)));
-    }
-}
-
-/// Quotes a key, unless it is a lower-case word that YAML reads as a string.
-fn key_text(key: &str) -> String {
-    let plain = !key.is_empty()
-        && key.chars().all(|c| c.is_ascii_lowercase() || c == '_')
-        && !matches!(
-            key,
-            "y" | "n" | "yes" | "no" | "on" | "off" | "true" | "false" | "null"
-        );
-    if plain {
-        key.to_owned()
-    } else {
-        scalar(&Value::from(key))
     }
 }
 

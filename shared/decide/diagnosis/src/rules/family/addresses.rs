@@ -49,7 +49,15 @@ pub(crate) const RESTORED: Rule = Rule {
 };
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    findings.extend(separate_restore_finding(view));
+    let restored = view.separately_restored();
+    if !restored.is_empty() {
+        let cause = format!(
+            "{} each list only themselves, as they do after separate restores, and their data diverges \
+             with every write",
+            labels(restored.iter().copied())
+        );
+        findings.push(RESTORED.finding(Subject::Cluster, cause));
+    }
     let moves = view.moved_members();
     if moves.is_empty() {
         return;
@@ -95,17 +103,4 @@ fn moved_finding(member: &MemberView<'_>, moved: &AddressChange) -> Finding {
         finding.rank = rank::INDEPENDENT;
     }
     finding
-}
-
-fn separate_restore_finding(view: &ClusterView<'_>) -> Option<Finding> {
-    let members = view.separately_restored();
-    if members.is_empty() {
-        return None;
-    }
-    let cause = format!(
-        "{} each list only themselves, as they do after separate restores, and their data diverges \
-         with every write",
-        labels(members.iter().copied())
-    );
-    Some(RESTORED.finding(Subject::Cluster, cause))
 }

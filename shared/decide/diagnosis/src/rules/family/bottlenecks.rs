@@ -203,7 +203,17 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
         Severity::Warning
     };
     let node = latency.node;
-    if let Some(finding) = disk_contention(latency) {
+    // Another program can be blamed only if etcd's disk is known.
+    if let Some(node) = node
+        && let (Some(writer), Some(device)) = (heavy_writer(node), &node.device)
+    {
+        let cause = format!(
+            "{}, and etcd's disk {} receives {}",
+            describe_writer(writer),
+            sanitize(&device.name),
+            format_throughput(device.written_bytes_per_second)
+        );
+        let finding = CONTENDED.finding(latency.member.subject(), cause);
         return Some(finding.with_severity(severity));
     }
     let write_time_share = timing.seconds / latency.seconds;
@@ -242,19 +252,6 @@ fn slow_writes(view: &ClusterView<'_>, latency: &Latency<'_, '_>) -> Option<Find
         Some(_) => "Give etcd a faster disk, or raise the I/O limits of its volume.",
         None => "Add `--ssh USER@HOST` to check the node for other causes. If it has none, give etcd a faster disk.",
     }))
-}
-
-/// Reports a program that keeps etcd's disk busy. `None` unless that disk is known.
-fn disk_contention(latency: &Latency<'_, '_>) -> Option<Finding> {
-    let node = latency.node?;
-    let (writer, device) = (heavy_writer(node)?, node.device.as_ref()?);
-    let cause = format!(
-        "{}, and etcd's disk {} receives {}",
-        describe_writer(writer),
-        sanitize(&device.name),
-        format_throughput(device.written_bytes_per_second)
-    );
-    Some(CONTENDED.finding(latency.member.subject(), cause))
 }
 
 /// Says which causes of slow writes, other than the disk, are possible, ruled out or not checked. The text is

@@ -88,7 +88,22 @@ struct Port<'a> {
 }
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
-    let ports = ports(view);
+    let mut ports = Vec::new();
+    for (listed, member) in view.listed() {
+        for (kind, urls, probe) in [
+            ("client", &listed.client_urls, &member.observed.client_tls),
+            ("peer", &listed.peer_urls, &member.observed.peer_tls),
+        ] {
+            if let Some(tls) = probe.value() {
+                ports.push(Port {
+                    member,
+                    kind,
+                    urls,
+                    tls,
+                });
+            }
+        }
+    }
     for port in &ports {
         findings.extend(missing_address(view, port));
         findings.extend(missing_usage(port));
@@ -118,26 +133,6 @@ fn empty_files(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
         finding.rank = rank::INDEPENDENT;
     }
     Some(finding)
-}
-
-fn ports<'a>(view: &'a ClusterView<'_>) -> Vec<Port<'a>> {
-    let mut ports = Vec::new();
-    for (listed, member) in view.listed() {
-        for (kind, urls, probe) in [
-            ("client", &listed.client_urls, &member.observed.client_tls),
-            ("peer", &listed.peer_urls, &member.observed.peer_tls),
-        ] {
-            if let Some(tls) = probe.value() {
-                ports.push(Port {
-                    member,
-                    kind,
-                    urls,
-                    tls,
-                });
-            }
-        }
-    }
-    ports
 }
 
 impl Port<'_> {

@@ -145,7 +145,14 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(check_hashes(view));
     findings.extend(not_compared(view));
     check_leaders(view, findings);
-    findings.extend(check_terms(view));
+    let healthy = view.responding_members().filter(|m| m.health.is_healthy());
+    let terms = group_labels_by(healthy, |m| {
+        Some(format!("raft term {}", m.status.value()?.raft_term))
+    });
+    if terms.len() > 1 {
+        let finding = TERMS_DIFFER.finding(Subject::Cluster, "an election is in progress");
+        findings.push(finding.with_grouped_evidence("status", terms));
+    }
     for member in view.responding_members() {
         findings.extend(check_revision(view, member));
         if let Some(status) = member.observed.status.value() {
@@ -275,15 +282,6 @@ fn check_leaders(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let finding = LEADERS_DIFFER.finding(Subject::Cluster, cause);
         findings.push(finding.with_grouped_evidence("status", leaders));
     }
-}
-
-fn check_terms(view: &ClusterView<'_>) -> Option<Finding> {
-    let healthy = view.responding_members().filter(|m| m.health.is_healthy());
-    let terms = group_labels_by(healthy, |m| {
-        Some(format!("raft term {}", m.status.value()?.raft_term))
-    });
-    let finding = TERMS_DIFFER.finding(Subject::Cluster, "an election is in progress");
-    (terms.len() > 1).then(|| finding.with_grouped_evidence("status", terms))
 }
 
 fn raft_lag(view: &ClusterView<'_>, member: &MemberView<'_>, status: &Status) -> Option<Finding> {

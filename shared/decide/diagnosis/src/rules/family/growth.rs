@@ -136,7 +136,12 @@ fn forecast(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Forecast>
     } else {
         // Only what survives a compaction counts: the long-term trend or the new keys, whichever is larger.
         let trend = long_term_rate(metrics.earlier.as_ref().unwrap_or(before), now).unwrap_or(0.0);
-        let key_rate = new_key_rate(rate, increase(before, now, KEYS)?, puts, free_bytes);
+        let new_keys = increase(before, now, KEYS)?;
+        let key_rate = rate * (new_keys / puts).min(1.0);
+        // A few new keys may come from a single deployment, and not from steady growth. They count only if their
+        // rate would fill the quota within an hour.
+        let is_steady = new_keys >= 10.0 || (new_keys >= 3.0 && key_rate * HOUR > free_bytes);
+        let key_rate = if is_steady { key_rate } else { 0.0 };
         trend.min(rate).max(key_rate)
     };
     let seconds_left = Some(free_bytes / forecast_rate).filter(|it| *it < FORECAST_SECONDS)?;
@@ -174,15 +179,6 @@ fn growth_bytes(before: &MetricSample, now: &MetricSample, seconds: f64) -> Opti
         }
         _ => Some(growth),
     }
-}
-
-/// Returns the part of `total_rate`, in bytes per second, that comes from steadily added keys.
-fn new_key_rate(total_rate: f64, new_keys: f64, puts: f64, free_bytes: f64) -> f64 {
-    let rate = total_rate * (new_keys / puts).min(1.0);
-    // A few new keys may come from a single deployment, and not from steady growth. They count only if their
-    // rate would fill the quota within an hour.
-    let is_steady = new_keys >= 10.0 || (new_keys >= 3.0 && rate * HOUR > free_bytes);
-    if is_steady { rate } else { 0.0 }
 }
 
 /// Returns the long-term growth in bytes per second. It excludes `RETENTION_SECONDS` worth of writes, which a

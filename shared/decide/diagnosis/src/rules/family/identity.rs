@@ -5,7 +5,7 @@
 
 use base::human::pluralize;
 use etcd_logs::Finding as LogFinding;
-use model::{ClusterId, ListedMember, ProcessState, ResponseHeader};
+use model::{ClusterId, ProcessState, ResponseHeader};
 use planner::{Choice, Effect, Need};
 
 use super::process;
@@ -154,7 +154,14 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             // A founder that is restored alone gets its first ids, even if it has been replaced since.
             findings.push(split_finding(view, member));
         } else if header.member_id != listed.id {
-            findings.push(wrong_member(member, listed, header));
+            let cause = "its client URL leads to another member of the same cluster";
+            let evidence = format!(
+                "member id {}, but the member list has {}",
+                header.member_id, listed.id
+            );
+            let source = format!("response header of {}", member.endpoint());
+            let finding = WRONG_MEMBER.finding(member.subject(), cause);
+            findings.push(finding.with_evidence(source, evidence));
         }
     }
     findings.extend(possible_split(view));
@@ -170,10 +177,8 @@ impl ClusterView<'_> {
 /// Reports that the cache of an earlier run records another history at these addresses.
 fn replaced_cluster(view: &ClusterView<'_>) -> Option<Finding> {
     let access = &view.observation.access;
-    let (note, earlier) = (
-        access.replaced_cluster_note()?,
-        access.replaced_cluster.as_ref()?,
-    );
+    let note = access.replaced_cluster_note()?;
+    let earlier = access.replaced_cluster.as_ref()?;
     let cause = "its members were wiped, or restored from older data";
     let mut finding = CLUSTER_REPLACED
         .finding(Subject::Cluster, cause)
@@ -399,17 +404,6 @@ pub(super) fn explain_cluster_id(
          existing data",
         ids.cluster
     ))
-}
-
-fn wrong_member(member: &MemberView<'_>, listed: &ListedMember, header: ResponseHeader) -> Finding {
-    let cause = "its client URL leads to another member of the same cluster";
-    let evidence = format!(
-        "member id {}, but the member list has {}",
-        header.member_id, listed.id
-    );
-    let source = format!("response header of {}", member.endpoint());
-    let finding = WRONG_MEMBER.finding(member.subject(), cause);
-    finding.with_evidence(source, evidence)
 }
 
 /// Like [`explain_cluster_id`], but takes the unexpected id from the member's log.

@@ -3,7 +3,7 @@
 //! Rules that explain why the kubelet keeps stopping an etcd that has not failed.
 
 use etcd_logs::MemberState;
-use model::{KubeletFacts, ProcessObservation, Termination};
+use model::{KubeletFacts, ProcessObservation};
 use planner::Need;
 
 use super::process::evidence_source;
@@ -84,7 +84,15 @@ fn repeated_stops(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fin
     let restarts = process
         .restart_count
         .filter(|count| *count >= MIN_RESTARTS)?;
-    if has_crashed || member.has_lost_its_data() || !was_stopped_recently(view, termination) {
+    // SIGTERM must have recently stopped an etcd that had not been running for long. After SIGTERM, the exit
+    // code is 0 in a container and 143 (128 + 15) elsewhere.
+    let run = termination.started_at.zip(termination.finished_at);
+    let was_stopped_recently = run.is_some_and(|(started, finished)| {
+        matches!(termination.exit_code, 0 | 143)
+            && finished.duration_since(started).as_secs() < SHORT_RUN_SECONDS
+            && view.now().duration_since(finished).as_secs() < RECENT_SECONDS
+    });
+    if has_crashed || member.has_lost_its_data() || !was_stopped_recently {
         return None;
     }
     let mut finding = explain_stops(view, member, process, facts)?;
@@ -150,17 +158,6 @@ fn explain_stops(
         }
     };
     Some(finding)
-}
-
-/// Whether SIGTERM recently stopped an etcd that had not been running for long. After SIGTERM, the
-/// exit code is 0 in a container and 143 (128 + 15) elsewhere.
-fn was_stopped_recently(view: &ClusterView<'_>, termination: &Termination) -> bool {
-    let run = termination.started_at.zip(termination.finished_at);
-    run.is_some_and(|(started, finished)| {
-        matches!(termination.exit_code, 0 | 143)
-            && finished.duration_since(started).as_secs() < SHORT_RUN_SECONDS
-            && view.now().duration_since(finished).as_secs() < RECENT_SECONDS
-    })
 }
 
 /// Returns a probe's port on which etcd is not configured to listen. `None` if no listen URL is known.

@@ -83,7 +83,15 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
     for node in &kubernetes.nodes {
         findings.extend(not_ready(view, node));
-        findings.extend(pressure(view, node));
+        if !node.pressures.is_empty() {
+            let cause = "its kubelet reports that a resource is low";
+            let mut finding = PRESSURE.finding(subject(node), cause);
+            for condition in &node.pressures {
+                let evidence = format!("{}: {}", condition.kind, condition.message);
+                finding = finding.with_evidence(format!("node {}", node.name), evidence);
+            }
+            findings.push(finding.with_command(describe_command(view, node)));
+        }
     }
     findings.extend(view.listed().filter_map(|(_, m)| down_with_member(view, m)));
 }
@@ -126,18 +134,6 @@ fn not_ready(view: &ClusterView<'_>, node: &NodeObservation) -> Option<Finding> 
         .with_evidence(format!("node {}", node.name), text)
         .with_command(describe_command(view, node));
     Some(finding)
-}
-
-fn pressure(view: &ClusterView<'_>, node: &NodeObservation) -> Option<Finding> {
-    if node.pressures.is_empty() {
-        return None;
-    }
-    let mut finding = PRESSURE.finding(subject(node), "its kubelet reports that a resource is low");
-    for condition in &node.pressures {
-        let evidence = format!("{}: {}", condition.kind, condition.message);
-        finding = finding.with_evidence(format!("node {}", node.name), evidence);
-    }
-    Some(finding.with_command(describe_command(view, node)))
 }
 
 fn describe_command(view: &ClusterView<'_>, node: &NodeObservation) -> planner::Command {

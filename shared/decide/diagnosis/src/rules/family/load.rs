@@ -276,7 +276,6 @@ fn leader_changes(member: &MemberView<'_>, metrics: &Metrics) -> Option<Finding>
 }
 
 fn lifetime_seconds(metrics: &Metrics) -> Option<f64> {
-    #[allow(clippy::cast_precision_loss)]
     let now = metrics.now.taken_at?.as_second() as f64;
     let seconds = now - metrics.now.process_start_seconds;
     (metrics.now.process_start_seconds > 0.0 && seconds > 0.0).then_some(seconds)

@@ -147,17 +147,24 @@ fn rank_as_explanation(
         && !signature(log_finding).is_some_and(|it| {
             it.origin == Origin::Node || (it.needs_new_data() && log_finding.command.is_some())
         });
+    // A running process can be unresponsive because its disk is slow.
+    let runs = member.process_state() == ProcessState::Running;
+    let waits_for_its_disk =
+        runs && log.diagnosis.state != MemberState::Crashed && id(log_finding) == "slow-fsync";
+    // The log's diagnosis can name this message as its main cause, even if etcd did not crash.
+    let cause = log.diagnosis.cause.as_ref();
+    let is_main_cause = cause.is_some_and(|cause| cause.id == log_finding.id);
     if was_stopped || is_irrelevant {
         rank::SYMPTOM
     } else if is_outranked_by_files {
         OTHER_CAUSE_RANK
-    } else if waits_for_its_disk(member, log, log_finding) {
+    } else if waits_for_its_disk {
         SLOW_DISK_RANK
     } else if shows_no_own_fault(log_finding, /* member_is_healthy */ false) {
         rank::SYMPTOM
     } else if log.is_crash_cause(log_finding) {
         CRASH_RANK
-    } else if is_main_cause(log, log_finding) {
+    } else if is_main_cause {
         MAIN_CAUSE_RANK
     } else {
         OTHER_CAUSE_RANK
@@ -200,20 +207,8 @@ fn is_harmless(log_finding: &LogFinding) -> bool {
         && log_finding.severity < LogSeverity::Fatal
 }
 
-/// Whether a running process is unresponsive and logs that its disk is slow.
-fn waits_for_its_disk(member: &MemberView<'_>, log: &LogReading, log_finding: &LogFinding) -> bool {
-    let runs = member.process_state() == ProcessState::Running;
-    runs && log.diagnosis.state != MemberState::Crashed && id(log_finding) == "slow-fsync"
-}
-
 fn id(log_finding: &LogFinding) -> &str {
     &log_finding.id
-}
-
-/// Whether the log's diagnosis names this message as its main cause, even if etcd did not crash.
-fn is_main_cause(log: &LogReading, log_finding: &LogFinding) -> bool {
-    let cause = log.diagnosis.cause.as_ref();
-    cause.is_some_and(|cause| cause.id == log_finding.id)
 }
 
 /// Reports a healthy member's own current problems. Fatal errors in its log have evidently ended.

@@ -74,7 +74,14 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             .is_none_or(Distribution::has_one_etcd_manifest)
             && !is_reported
         {
-            faults.extend(invalid_manifests(folder, &subject));
+            for file in &folder.files {
+                if let Some(problem) = &file.problem {
+                    let path = format!("{}/{}", folder.path.trim_end_matches('/'), file.name);
+                    let cause = "the kubelet cannot parse it";
+                    let finding = INVALID_MANIFEST.finding(subject.clone(), cause);
+                    faults.push(finding.with_evidence(path, problem));
+                }
+            }
         }
         for mut finding in faults {
             // A healthy member has no failure for the file to explain, so do not rank it as a cause.
@@ -188,16 +195,6 @@ fn with_data_directories(mut finding: Finding, files: &[&ManifestFile]) -> Findi
         "Find the directory with the current data, which `kubectl etcd-health db DIRECTORY` shows on the node. \
          Make etcd.yaml use that one before you move the other files out of the static pod directory.",
     )
-}
-
-fn invalid_manifests(folder: &ManifestFolder, subject: &Subject) -> Vec<Finding> {
-    let unreadable = |file: &ManifestFile| {
-        let problem = file.problem.as_ref()?;
-        let path = format!("{}/{}", folder.path.trim_end_matches('/'), file.name);
-        let finding = INVALID_MANIFEST.finding(subject.clone(), "the kubelet cannot parse it");
-        Some(finding.with_evidence(path, problem))
-    };
-    folder.files.iter().filter_map(unreadable).collect()
 }
 
 /// Whether a setting comes from a variable that the kubelet sets for a Service called etcd. For example,

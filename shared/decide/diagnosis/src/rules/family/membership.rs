@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use base::human::pluralize;
 use model::url::{host, is_loopback};
 use model::{
-    Distribution, KubernetesObservation, ListSource, ListedMember, MemberId, NodeObservation,
-    Probe, ProbeErrorKind, ProcessState, Via,
+    Distribution, ListSource, ListedMember, MemberId, NodeObservation, Probe, ProbeErrorKind,
+    ProcessState, Via,
 };
-use planner::{Choice, Command, Need};
+use planner::{Choice, Need};
 
 use super::{identity, process};
 use crate::report::{Finding, Severity, Subject};
@@ -181,7 +181,13 @@ pub(crate) const UNLISTED_ADDRESS: Rule = Rule {
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     check_unstarted(view, findings);
     check_duplicates(view, findings);
-    findings.extend(lists_differ(view));
+    let lists = group_labels_by(view.responding_members(), |m| {
+        Some(format_member_list(m.member_list.value()?))
+    });
+    if lists.len() > 1 {
+        let finding = LISTS_DIFFER.finding(Subject::Cluster, "the members store different lists");
+        findings.push(finding.with_grouped_evidence("member list", lists));
+    }
     findings.extend(unusual_voter_count(view));
     check_nodes(view, findings);
     check_unlisted(view, findings);
@@ -415,14 +421,6 @@ fn check_duplicates(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     }
 }
 
-fn lists_differ(view: &ClusterView<'_>) -> Option<Finding> {
-    let lists = group_labels_by(view.responding_members(), |m| {
-        Some(format_member_list(m.member_list.value()?))
-    });
-    let finding = LISTS_DIFFER.finding(Subject::Cluster, "the members store different lists");
-    (lists.len() > 1).then(|| finding.with_grouped_evidence("member list", lists))
-}
-
 fn unusual_voter_count(view: &ClusterView<'_>) -> Option<Finding> {
     // A list taken from flags may be too short: kubeadm names only the members that joined earlier.
     if view.observation.list_source == ListSource::Configuration {
@@ -478,15 +476,24 @@ fn check_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         if node_of(&kubernetes.nodes, listed, member).is_none() {
             let cause = "no node has an address of its peer or client URLs";
             let removal = view.remove_command(member);
+            let nodes = kubernetes.nodes.iter();
+            let nodes = nodes.map(|node| format!("{}: {}", node.name, node.addresses.join(", ")));
             let finding = MEMBER_WITHOUT_NODE
                 .finding(member.subject(), cause)
                 .with_evidence("member list", listed.peer_urls.join(", "))
-                .with_evidence("nodes", addresses(&kubernetes.nodes))
+                .with_evidence("nodes", Vec::from_iter(nodes).join("; "))
                 .with_commands(removal.filter(|_| !member.answers_as_listed));
             findings.push(finding);
         }
     }
-    let roles = etcd_roles(kubernetes);
+    // kubeadm has no etcd role, and runs etcd on every control-plane node.
+    let mut roles = kubernetes.nodes.iter().flat_map(|node| &node.roles);
+    let in_static_pods = kubernetes.etcd.as_ref().is_some_and(|it| it.static_pods);
+    let roles: &[&str] = if in_static_pods && !roles.any(|role| role == "etcd") {
+        &["control-plane", "master"]
+    } else {
+        &["etcd"]
+    };
     for node in &kubernetes.nodes {
         let has_member = member_nodes.iter().any(|it| it.name == node.name);
         let role = node.roles.iter().find(|r| roles.contains(&r.as_str()));
@@ -496,30 +503,14 @@ fn check_nodes(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
             let cause = format!("the node has the role {role}, but no member has its address");
             let evidence = format!("roles {}", node.roles.join(", "));
             let name = node.name.clone();
+            // Only a node itself shows whether its member can be added again.
+            let reaches_nodes = matches!(view.observation.access.via, Via::Ssh | Via::Docker);
             let finding = NODE_WITHOUT_MEMBER
                 .finding(Subject::Node { name }, cause)
                 .with_evidence(format!("node {}", node.name), evidence)
-                .with_commands(ssh_check_command(view));
+                .with_commands((!reaches_nodes).then(|| view.commands().health_over_ssh()));
             findings.push(finding);
         }
-    }
-}
-
-/// Returns the health command with ssh access, or `None` if the nodes are already reached. Only a
-/// node itself shows whether its member can be added again.
-fn ssh_check_command(view: &ClusterView<'_>) -> Option<Command> {
-    let reaches_nodes = matches!(view.observation.access.via, Via::Ssh | Via::Docker);
-    (!reaches_nodes).then(|| view.commands().health_over_ssh())
-}
-
-/// The roles whose nodes run etcd. kubeadm has no etcd role, and runs it on every control-plane node.
-fn etcd_roles(kubernetes: &KubernetesObservation) -> &'static [&'static str] {
-    let mut roles = kubernetes.nodes.iter().flat_map(|node| &node.roles);
-    let in_static_pods = kubernetes.etcd.as_ref().is_some_and(|it| it.static_pods);
-    if in_static_pods && !roles.any(|role| role == "etcd") {
-        &["control-plane", "master"]
-    } else {
-        &["etcd"]
     }
 }
 
@@ -536,11 +527,6 @@ fn node_of<'a>(
     nodes
         .iter()
         .find(|n| n.addresses.iter().any(|a| hosts.contains(&a.as_str())))
-}
-
-fn addresses(nodes: &[NodeObservation]) -> String {
-    let describe = |node: &NodeObservation| format!("{}: {}", node.name, node.addresses.join(", "));
-    Vec::from_iter(nodes.iter().map(describe)).join("; ")
 }
 
 /// A copy of the member has published its own name, which the observation has corrected.

@@ -111,7 +111,17 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
                     findings.extend(check_image_pull(member, process));
                     findings.extend(cannot_start(view, member, process, facts));
                     findings.extend(check_probes(view, member, process, facts));
-                    findings.extend(check_termination(member, process, facts));
+                    if let Some(end) = &facts.last_termination
+                        && let Some(message) = end.message.as_deref().map(str::trim)
+                        && !message.is_empty()
+                        && !member.health.is_healthy()
+                    {
+                        let reason = end.reason.as_deref().unwrap_or("ended");
+                        let evidence = format!("{reason}, exit code {}: {message}", end.exit_code);
+                        let cause = "its last run left a termination message";
+                        let finding = TERMINATION.finding(member.subject(), cause);
+                        findings.push(finding.with_evidence(evidence_source(process), evidence));
+                    }
                 }
             }
             None => findings.extend(check_missing_pod(view, member)),
@@ -249,22 +259,6 @@ fn check_probes(
         finding.rank = rank::INDEPENDENT;
     }
     Some(finding)
-}
-
-fn check_termination(
-    member: &MemberView<'_>,
-    process: &ProcessObservation,
-    facts: &PodFacts,
-) -> Option<Finding> {
-    let end = facts.last_termination.as_ref()?;
-    let message = end.message.as_deref()?.trim();
-    if message.is_empty() || member.health.is_healthy() {
-        return None;
-    }
-    let reason = end.reason.as_deref().unwrap_or("ended");
-    let evidence = format!("{reason}, exit code {}: {message}", end.exit_code);
-    let finding = TERMINATION.finding(member.subject(), "its last run left a termination message");
-    Some(finding.with_evidence(evidence_source(process), evidence))
 }
 
 /// Reports an unhealthy member whose node should have a static etcd pod but has none.

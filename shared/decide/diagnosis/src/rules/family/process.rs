@@ -338,7 +338,9 @@ fn state_finding(
         // Another process responds, so this one is left over from an earlier container runtime.
         return None;
     }
-    if process.state == ProcessState::Restarting && has_stale_pod_status(member, process) {
+    // The kubelet's status lags by seconds, so the member of a supposedly stopped pod can respond.
+    let has_stale_pod_status = process.kind == ProcessKind::Pod && member.health.is_healthy();
+    if process.state == ProcessState::Restarting && has_stale_pod_status {
         let cause = "it has just started: it answers, but its pod status is not updated yet";
         let finding = RESTARTING
             .finding(member.subject(), cause)
@@ -378,7 +380,16 @@ fn state_finding(
     if let Some(error) = process.error.as_deref().filter(|e| !e.is_empty()) {
         finding = finding.with_evidence(evidence_source(process), error);
     }
-    Some(with_advice(view, process, finding))
+    let log = view.commands().log_command(process);
+    Some(match process.state {
+        ProcessState::Restarting => finding.with_command(log),
+        // The kubelet deletes the log of a pod whose manifest is gone.
+        ProcessState::Exited if process.has_stopped_manifest() => {
+            finding.with_remedy("Start the member, which puts its manifest back.")
+        }
+        ProcessState::Exited => finding.with_command(log),
+        _ => finding,
+    })
 }
 
 /// A title and a cause, if the last run did not end by itself. An OOM kill has its own finding.
@@ -418,19 +429,6 @@ fn kill(process: &ProcessObservation) -> Option<(&'static str, &'static str)> {
     }
 }
 
-fn with_advice(view: &ClusterView<'_>, process: &ProcessObservation, finding: Finding) -> Finding {
-    let log = view.commands().log_command(process);
-    match process.state {
-        ProcessState::Restarting => finding.with_command(log),
-        // The kubelet deletes the log of a pod whose manifest is gone.
-        ProcessState::Exited if process.has_stopped_manifest() => {
-            finding.with_remedy("Start the member, which puts its manifest back.")
-        }
-        ProcessState::Exited => finding.with_command(log),
-        _ => finding,
-    }
-}
-
 fn moved_manifests(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
     let choices = view.manifest_choices(member);
     let cause = "the static pod directory has no etcd manifest, and it is not certain which file is the member's";
@@ -447,11 +445,6 @@ fn moved_manifests(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Fi
             .with_evidence("node", Vec::from_iter(paths).join(", "))
             .with_choices(choices)
     })
-}
-
-/// Whether the member of a supposedly stopped pod responds. The kubelet's status lags by seconds.
-fn has_stale_pod_status(member: &MemberView<'_>, process: &ProcessObservation) -> bool {
-    process.kind == ProcessKind::Pod && member.health.is_healthy()
 }
 
 /// Formats the state, such as "Restarting (2), 17 restarts, restart policy always".
@@ -578,6 +571,11 @@ fn unlisted_process(
     }
     let unlisted_revision = member.revision().filter(|revision| *revision > 0);
     let revisions = view.revision().zip(unlisted_revision);
+    let setting = process.config.get("initial-cluster").unwrap_or_default();
+    let peers = crate::rules::parse_initial_cluster(setting);
+    let has_listed_peer = view
+        .listed()
+        .any(|(entry, _)| peers.values().any(|urls| *urls == entry.peer_urls));
     // `etcd-replace recover` raises the revision by a large step, so an etcd that it left out is far behind.
     let finding = if revisions.is_some_and(|(new, old)| recovery::supersedes(new, old)) {
         let cause = "it serves much older data, as a member from before a recovery does";
@@ -595,7 +593,7 @@ fn unlisted_process(
         NON_MEMBER
             .finding(member.subject(), cause)
             .with_remedy(remedy)
-    } else if !member.observed.answered() && has_listed_peer(view, process) {
+    } else if !member.observed.answered() && has_listed_peer {
         let cause =
             "it does not respond, and its settings name members of this cluster as its peers";
         NON_MEMBER
@@ -610,13 +608,6 @@ fn unlisted_process(
     };
     let finding = finding.with_evidence(evidence_source(process), state_text(process));
     Some(finding.with_command(view.commands().inspect_command(process)))
-}
-
-fn has_listed_peer(view: &ClusterView<'_>, process: &ProcessObservation) -> bool {
-    let setting = process.config.get("initial-cluster").unwrap_or_default();
-    let peers = crate::rules::parse_initial_cluster(setting);
-    view.listed()
-        .any(|(entry, _)| peers.values().any(|urls| *urls == entry.peer_urls))
 }
 
 /// Names the process as a source of evidence, such as "container etcd on ssh://…".

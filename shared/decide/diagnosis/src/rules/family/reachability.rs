@@ -331,10 +331,8 @@ fn failed_read(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Findin
 
 /// Says how to reach a node whose host answers its peers, but to which ssh could not log in.
 fn advise_login(view: &ClusterView<'_>, login: &model::FailedLogin, finding: Finding) -> Finding {
-    let (finding, commands) = (
-        finding.with_evidence("ssh", &login.message),
-        view.commands(),
-    );
+    let finding = finding.with_evidence("ssh", &login.message);
+    let commands = view.commands();
     match &login.jump_host {
         Some(jump) => finding
             .with_remedy(format!(

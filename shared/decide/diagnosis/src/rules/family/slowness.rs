@@ -107,7 +107,14 @@ fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
         let Some(member) = member.filter(|_| cause.id != UNDETERMINED.id) else {
             continue;
         };
-        set_rank_and_severity(cause, member, clients_time_out);
+        // A voter whose slowness affects clients degrades the cluster.
+        if !member.observed.is_learner()
+            && (clients_time_out || !member.health.is_healthy() || member.responds_slowly())
+        {
+            (cause.severity, cause.rank) = (Severity::Degraded, DEGRADING_CAUSE_RANK);
+        } else {
+            cause.rank = MINOR_CAUSE_RANK;
+        }
         if slow_subjects[..index].contains(&cause.subject) {
             cause.rank = SECOND_CAUSE_RANK;
         }
@@ -194,17 +201,6 @@ fn member_causes(
         find_on_members(&|latency| undetermined(view, latency))
     } else {
         causes
-    }
-}
-
-/// Makes the cause `Degraded`, and ranks it higher, if the member is a voter and clients are affected.
-fn set_rank_and_severity(cause: &mut Finding, member: &MemberView<'_>, clients_time_out: bool) {
-    if !member.observed.is_learner()
-        && (clients_time_out || !member.health.is_healthy() || member.responds_slowly())
-    {
-        (cause.severity, cause.rank) = (Severity::Degraded, DEGRADING_CAUSE_RANK);
-    } else {
-        cause.rank = MINOR_CAUSE_RANK;
     }
 }
 

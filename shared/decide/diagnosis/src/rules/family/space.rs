@@ -193,7 +193,6 @@ fn fragmentation(
     Some(advise_defrag(view, member, finding, would_free_space))
 }
 
-#[allow(clippy::cast_precision_loss)]
 fn share(part: i64, whole: i64) -> Option<f64> {
     (whole > 0).then(|| part as f64 / whole as f64)
 }

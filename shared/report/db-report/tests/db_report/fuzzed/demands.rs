@@ -3,7 +3,7 @@
 //! The assertions that every report must pass, whatever the input.
 
 use cli::output::Style;
-use db_report::{DbReport, FilesKind, FilesReport, Severity, Verdict, render, render_json};
+use db_report::{DbReport, FilesKind, FilesReport, Severity, Verdict, render, render_backup_json};
 
 /// A report lists up to 1,000 faults of the walk, and can add a few afterwards.
 const MAX_FAULTS: usize = 1100;
@@ -18,7 +18,7 @@ pub fn assert_valid_report(report: &FilesReport) {
     assert_printable(&text);
     // Rendering JSON takes most of the time, so check only about one report in eight.
     if text.len().is_multiple_of(8) {
-        let json = render_json(report);
+        let json = render_backup_json(report, None);
         assert_printable(&json);
         assert!(serde_json::from_str::<serde_json::Value>(&json).is_ok());
     }

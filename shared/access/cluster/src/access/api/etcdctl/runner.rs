@@ -148,13 +148,10 @@ impl PodEtcdctl {
         }
     }
 
-    fn take_early_probe(&self, endpoint: &Endpoint) -> Option<JoinHandle<EtcdctlAnswers>> {
-        self.batch.early_probes.lock().ok()?.remove(endpoint)
-    }
-
     /// Returns the answers of the probe that `start_probes` began, or else queries the endpoint.
     pub async fn probe(&self, endpoint: &Endpoint) -> EtcdctlAnswers {
-        if let Some(early_probe) = self.take_early_probe(endpoint)
+        let take = || self.batch.early_probes.lock().ok()?.remove(endpoint);
+        if let Some(early_probe) = take()
             && let Ok(answers) = early_probe.await
         {
             return answers;

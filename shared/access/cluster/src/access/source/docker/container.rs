@@ -163,13 +163,10 @@ fn start_chain(inspect: &Value) -> StartChain {
             container_paths(inspect).on_node(path).into()
         });
     StartChain {
-        node_events: Vec::new(),
-        dormant: Vec::new(),
         breaks: Vec::from_iter(broken),
         settings: vec![command],
         data_home,
-        other_data: Vec::new(),
-        unchecked: Vec::new(),
+        ..StartChain::default()
     }
 }
 

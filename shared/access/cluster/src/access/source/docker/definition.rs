@@ -35,10 +35,8 @@ pub fn container_paths(container: &Value) -> Paths {
             .flatten();
         let request = requests.find(|it| it["Target"] == mount["Destination"]);
         let subpath = text(&request.unwrap_or(&mount["Spec"])["VolumeOptions"]["Subpath"]);
-        let (name, path) = (
-            text(&mount["Name"]).to_owned(),
-            text(&mount["Source"]).to_owned(),
-        );
+        let name = text(&mount["Name"]).to_owned();
+        let path = text(&mount["Source"]).to_owned();
         let storage = match mount["Type"].as_str() {
             Some("bind") | None => Storage::Bind(path),
             Some("volume") => Storage::Volume { name, path },

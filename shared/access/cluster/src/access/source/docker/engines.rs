@@ -5,8 +5,9 @@
 use std::time::Duration;
 
 use base::error::ShownError;
+use base::list::add_new;
 use docker_client::{
-    Engine, EngineError, EngineOptions, EntryKind, Environment, ListFilter, resolve,
+    Engine, EngineError, EngineOptions, EntryKind, Environment, ListFilter, if_exists, resolve,
 };
 use etcd_api::Endpoint;
 use etcd_api::config::in_target_cluster;
@@ -76,12 +77,7 @@ pub fn targets(
     connect_timeout: Duration,
     call_timeout: Duration,
 ) -> Result<Vec<EngineTarget>, ShownError> {
-    // DOCKER_HOST and DOCKER_CONTEXT must not override an explicit flag.
-    let environment = Environment {
-        docker_host: None,
-        docker_context: None,
-        ..Environment::from_process()
-    };
+    let environment = Environment::without_engine_choice();
     let target = |node, options: EngineOptions, is_named| -> Result<EngineTarget, ShownError> {
         let resolved = resolve(&options, &environment)?;
         let engine = Engine::with_connect_timeout(&resolved.endpoint, connect_timeout)?;
@@ -131,16 +127,20 @@ async fn etcd_containers(
     let listed = engine.list_containers(&filter).await?;
     let mut containers = Vec::new();
     for entry in listed.iter().filter(|entry| may_be_etcd(entry)) {
-        if let Some(id) = entry["Id"].as_str() {
-            match engine.inspect_container(id).await {
-                Ok(inspect) => {
-                    let config = read_config(engine, id, &inspect).await;
-                    containers.push(EtcdContainer::new(inspect, config));
-                }
-                // The container was removed between the two calls.
-                Err(EngineError::NotFound { .. }) => {}
-                Err(error) => return Err(error),
+        // A container can be removed between the two calls.
+        if let Some(id) = entry["Id"].as_str()
+            && let Some(inspect) = if_exists(engine.inspect_container(id).await)?
+        {
+            let mut config = config_from_inspect(&inspect);
+            // A readable `--config-file` replaces the settings of the command.
+            if let Some(path) = &config.config_file
+                && let Some(file) = read_file(engine, id, path).await
+                && let Ok(text) = std::str::from_utf8(&file.text)
+                && let Some(from_file) = config_from_file(&inspect, path, text)
+            {
+                config = from_file;
             }
+            containers.push(EtcdContainer::new(inspect, config));
         }
     }
     Ok(one_for_each_member(containers))
@@ -275,11 +275,7 @@ pub async fn collect_endpoints(
             None => configs.recv().await,
         };
         let Some(container) = container else { break };
-        for endpoint in container.endpoints {
-            if !endpoints.contains(&endpoint) {
-                endpoints.push(endpoint);
-            }
-        }
+        add_new(&mut endpoints, container.endpoints);
         certificates.extend(container.tls);
         // Set no deadline until a connection is possible: it needs an endpoint and, with TLS, a certificate.
         if endpoints.is_empty() {
@@ -329,17 +325,6 @@ async fn observe_container(
     let ((), log) = tokio::join!(send_config, read_log(&target.engine, &id, &process.name));
     process.log = log;
     let _ = processes.send(SourceResult::Found(process));
-}
-
-/// Returns the settings in the `--config-file`, if that is readable, and otherwise those of the command.
-async fn read_config(engine: &Engine, id: &str, inspect: &Value) -> EtcdConfig {
-    let config = config_from_inspect(inspect);
-    let Some(path) = config.config_file.clone() else {
-        return config;
-    };
-    let file = read_file(engine, id, &path).await;
-    file.and_then(|file| config_from_file(inspect, &path, std::str::from_utf8(&file.text).ok()?))
-        .unwrap_or(config)
 }
 
 async fn read_log(engine: &Engine, id: &str, name: &str) -> Probe<LogTail> {

@@ -87,10 +87,8 @@ impl EtcdContainer {
     }
 
     fn scope(&self) -> Scope {
-        let (networks, peers) = (
-            self.hosts_by_network(),
-            self.urls("initial-advertise-peer-urls"),
-        );
+        let networks = self.hosts_by_network();
+        let peers = self.urls("initial-advertise-peer-urls");
         let is_alone = self.config.has_only_local_peers()
             || peers.is_empty()
                 && self.config.get("listen-peer-urls").is_some()

@@ -194,13 +194,11 @@ async fn from_broken_unit(
     }
     let config = super::start::remaining_settings(machine, &command, &environment).await?;
     Some(Installation {
-        moved_manifests: Vec::new(),
-        unit_files: Vec::new(),
-        distribution: None,
         unit: Some(unit.name().to_owned()),
         file: unit.get("FragmentPath").to_owned(),
         certificates: find_client_files(machine, NO_ROOT, &environment, &config).await,
         config,
+        ..Installation::default()
     })
 }
 
@@ -236,13 +234,11 @@ pub(super) fn kubeadm_installation(file: &str, config: EtcdConfig) -> Installati
         .and_then(|ca| ca.rsplit_once('/'))
         .unwrap_or(("/etc/kubernetes/pki/etcd", "ca.crt"));
     Installation {
-        moved_manifests: Vec::new(),
-        unit_files: Vec::new(),
         distribution: Some(Distribution::Kubeadm),
-        unit: None,
         file: file.to_owned(),
         certificates: Some(client_files(directory, ca, "healthcheck-client")),
         config,
+        ..Installation::default()
     }
 }
 
@@ -292,13 +288,12 @@ async fn detect_rancher(
         None => return None,
     };
     Some(Installation {
-        moved_manifests: Vec::new(),
-        unit_files: Vec::new(),
         distribution: Some(distribution),
         file: server.data_path("server/db/etcd/config"),
         unit: units.first().map(|unit| unit.name().to_owned()),
         config,
         certificates: Some(client_files(&tls_directory, "server-ca.crt", "client")),
+        ..Installation::default()
     })
 }
 
@@ -315,13 +310,11 @@ async fn detect_env_file(
     }
     let certificates = find_client_files(machine, NO_ROOT, &environment, &config).await;
     (!config.flags.is_empty()).then(|| Installation {
-        moved_manifests: Vec::new(),
-        unit_files: Vec::new(),
         distribution,
-        unit: None,
         file: file.to_owned(),
         config,
         certificates,
+        ..Installation::default()
     })
 }
 
@@ -339,30 +332,34 @@ async fn detect_rke1(machine: &dyn Machine) -> Option<Installation> {
     let file = format!("{directory}/kube-etcd-{dashed_ip}.pem");
     let key = format!("{directory}/kube-etcd-{dashed_ip}-key.pem");
     Some(Installation {
-        moved_manifests: Vec::new(),
-        unit_files: Vec::new(),
         distribution: Some(Distribution::Rke1),
-        unit: None,
         config: EtcdConfig::from_command([url.as_str()], []),
         certificates: Some([format!("{directory}/kube-ca.pem"), file.clone(), key]),
         file,
+        ..Installation::default()
     })
 }
 
 /// Reads the arguments of the Canonical Kubernetes snap, which has one flag on each line.
 async fn detect_canonical(machine: &dyn Machine) -> Option<Installation> {
     let file = "/var/snap/k8s/common/args/etcd";
-    let flags = read_assignments(machine, file).await;
+    // Read the `NAME=value` lines, without comments, quotes and a byte order mark.
+    let text = machine.read_text(file).await.unwrap_or_default();
+    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
+    let flags: Vec<_> = lines
+        .filter(|line| !line.starts_with(['#', ';']))
+        .filter_map(|line| line.split_once('='))
+        .map(|(name, value)| format!("{}={}", name.trim(), value.trim().trim_matches(['"', '\''])))
+        .collect();
     let config = EtcdConfig::from_command(flags.iter().map(String::as_str), []);
     let certificates = find_client_files(machine, NO_ROOT, &[], &config).await;
     (!flags.is_empty()).then(|| Installation {
-        moved_manifests: Vec::new(),
-        unit_files: Vec::new(),
         distribution: Some(Distribution::Canonical),
         unit: Some("snap.k8s.etcd.service".to_owned()),
         file: file.to_owned(),
         config,
         certificates,
+        ..Installation::default()
     })
 }
 
@@ -375,13 +372,12 @@ async fn detect_k0s(machine: &dyn Machine) -> Option<Installation> {
     let listener = "--listen-client-urls=https://127.0.0.1:2379";
     let certificates = client_files("/var/lib/k0s/pki", "etcd/ca.crt", "apiserver-etcd-client");
     Some(Installation {
-        moved_manifests: Vec::new(),
-        unit_files: Vec::new(),
         distribution: Some(Distribution::K0s),
         unit: Some("k0scontroller.service".to_owned()),
         file: data.to_owned(),
         config: EtcdConfig::from_command(["--name", host.trim(), "--data-dir", data, listener], []),
         certificates: Some(certificates),
+        ..Installation::default()
     })
 }
 
@@ -407,8 +403,6 @@ async fn from_running_process(
     let manifests = manifests.unwrap_or_default();
     let unit = server.unit.as_ref().filter(|_| is_service(&server));
     Some(Installation {
-        moved_manifests: Vec::new(),
-        unit_files: Vec::new(),
         distribution: manifests.iter().find_map(|name| match name.as_str() {
             "etcd-pod.yaml" => Some(Distribution::OpenShift),
             name => (name.starts_with("etcd-main") && name.ends_with(".manifest"))
@@ -418,6 +412,7 @@ async fn from_running_process(
         file: format!("/proc/{}", server.pid),
         certificates: find_client_files(machine, &root, &server.environment, &server.config).await,
         config: server.config,
+        ..Installation::default()
     })
 }
 
@@ -453,15 +448,4 @@ async fn find_client_files(
 fn variable(environment: &[String], name: &str) -> Option<String> {
     let mut pairs = environment.iter().rev();
     pairs.find_map(|pair| Some(pair.strip_prefix(name)?.strip_prefix('=')?.to_owned()))
-}
-
-/// Reads the `NAME=value` lines of a file, without comments, quotes and a byte order mark.
-async fn read_assignments(machine: &dyn Machine, file: &str) -> Vec<String> {
-    let text = machine.read_text(file).await.unwrap_or_default();
-    let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
-    lines
-        .filter(|line| !line.starts_with(['#', ';']))
-        .filter_map(|line| line.split_once('='))
-        .map(|(name, value)| format!("{}={}", name.trim(), value.trim().trim_matches(['"', '\''])))
-        .collect()
 }

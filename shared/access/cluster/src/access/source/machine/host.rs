@@ -190,7 +190,12 @@ async fn certificates(
     machine: &dyn Machine,
     installation: &Installation,
 ) -> (Vec<CertificateFile>, Vec<String>) {
-    let api_server = api_server_flags(machine).await;
+    // `EtcdConfig` serves only as a parser for kube-apiserver's flags here.
+    let text = machine.read_text(API_SERVER_MANIFEST).await;
+    let spec = text.ok().and_then(|text| pod_from_yaml(&text)?.spec);
+    let containers = spec.iter().flat_map(|spec| &spec.containers);
+    let words = containers.flat_map(|container| container.command.iter().chain(&container.args));
+    let api_server = EtcdConfig::from_command(words.flatten().map(String::as_str), []);
     let to_load = configured_paths(installation, &api_server);
     let files = join_all(to_load.iter().map(|paths| load_certificate(machine, paths))).await;
     let mut empty_paths = Vec::new();
@@ -258,15 +263,6 @@ fn configured_paths<'a>(
         ca: Some(path),
     }));
     to_load
-}
-
-/// Reads kube-apiserver's flags. `EtcdConfig` serves only as a flag parser here.
-async fn api_server_flags(machine: &dyn Machine) -> EtcdConfig {
-    let text = machine.read_text(API_SERVER_MANIFEST).await;
-    let spec = text.ok().and_then(|text| pod_from_yaml(&text)?.spec);
-    let containers = spec.iter().flat_map(|spec| &spec.containers);
-    let words = containers.flat_map(|container| container.command.iter().chain(&container.args));
-    EtcdConfig::from_command(words.flatten().map(String::as_str), [])
 }
 
 /// Parses a certificate, and finds the files with which it could be issued again.

@@ -67,8 +67,13 @@ pub(super) async fn read_server(machine: &dyn Machine, pid: u32) -> Option<Runni
         || cgroup.is_err()
         || working_directory.is_none()
         || config.get("config-file").is_some();
-    if may_be_incomplete && has_exited(machine, pid).await {
-        return None;
+    if may_be_incomplete {
+        // Read a single byte, so that a machine that remembers results does not return the earlier command line.
+        let path = format!("/proc/{pid}/cmdline");
+        let start = machine.read_range(&path, 0, 1).await;
+        if start.unwrap_or_default().is_empty() {
+            return None;
+        }
     }
     // Only its owner can read a process's environment, which may have more settings.
     if let Some(directory) = working_directory.filter(|_| !environment.is_empty()) {
@@ -85,13 +90,6 @@ pub(super) async fn read_server(machine: &dyn Machine, pid: u32) -> Option<Runni
         config,
         environment,
     })
-}
-
-/// Reads a single byte, so that a machine that remembers results does not return the earlier command line.
-async fn has_exited(machine: &dyn Machine, pid: u32) -> bool {
-    let path = format!("/proc/{pid}/cmdline");
-    let start = machine.read_range(&path, 0, 1).await;
-    start.unwrap_or_default().is_empty()
 }
 
 /// Reads etcd's `--config-file`, whose path is relative to `root`.
@@ -119,15 +117,10 @@ impl RunningServer {
 
     /// Whether it runs in a container, with a peer URL that is only valid there or in its network.
     pub(super) fn is_private_container(&self) -> bool {
-        self.is_in_container()
-            && !self.cgroups.contains("kubepods")
-            && has_private_peers(&self.config)
+        let has_private_peers = self.config.has_only_local_peers()
+            || model::url::hosts(&self.config.urls("initial-advertise-peer-urls"))
+                .iter()
+                .any(|host| !host.contains(['.', ':']));
+        self.is_in_container() && !self.cgroups.contains("kubepods") && has_private_peers
     }
-}
-
-fn has_private_peers(config: &EtcdConfig) -> bool {
-    config.has_only_local_peers()
-        || model::url::hosts(&config.urls("initial-advertise-peer-urls"))
-            .iter()
-            .any(|host| !host.contains(['.', ':']))
 }

@@ -61,7 +61,20 @@ pub async fn processes(
     }
 
     if installation.file == STOPPED_MANIFEST || !installation.moved_manifests.is_empty() {
-        return vec![stopped_static_pod(machine, installation, &pod_logs, &running).await];
+        // The manifest was moved. Observe the pod all the same, so that its settings and files are checked
+        // before a start.
+        let name = pod_logs.last().map_or("etcd", |log| &log.pod);
+        let tail = pod_tail(machine, &pod_logs).await;
+        let mut pod = ProcessObservation {
+            kind: ProcessKind::Pod,
+            state: ProcessState::Exited,
+            state_text: format!("Stopped; its manifest is {}", installation.file),
+            ..new_process(machine, name, &installation.config, tail)
+        };
+        if let Some(server) = running.first() {
+            set_live_state(&mut pod, server);
+        }
+        return vec![pod];
     }
     let is_static_pod = installation.manifest_directory().is_some()
         || installation.distribution == Some(Distribution::Rke2);
@@ -128,27 +141,6 @@ pub async fn processes(
         }];
     }
     Vec::from_iter(observe_from_journal(machine, installation).await)
-}
-
-/// Observes a static pod whose manifest was moved, so that its settings and files are checked before a start.
-async fn stopped_static_pod(
-    machine: &dyn Machine,
-    installation: &Installation,
-    logs: &[PodLog],
-    running: &[RunningServer],
-) -> ProcessObservation {
-    let name = logs.last().map_or("etcd", |log| &log.pod);
-    let tail = pod_tail(machine, logs).await;
-    let mut pod = ProcessObservation {
-        kind: ProcessKind::Pod,
-        state: ProcessState::Exited,
-        state_text: format!("Stopped; its manifest is {}", installation.file),
-        ..new_process(machine, name, &installation.config, tail)
-    };
-    if let Some(server) = running.first() {
-        set_live_state(&mut pod, server);
-    }
-    pod
 }
 
 /// Adds the state of a static pod to `process`. `log` is that of the pod's latest container.

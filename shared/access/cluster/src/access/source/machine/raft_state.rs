@@ -104,10 +104,8 @@ pub(super) async fn add_logged_members(
     config: &EtcdConfig,
     storage: &mut StorageFacts,
 ) -> Option<()> {
-    let (snap_dir, wal_dir) = (
-        format!("{}/member/snap", storage.data_dir),
-        wal_dir(storage),
-    );
+    let snap_dir = format!("{}/member/snap", storage.data_dir);
+    let wal_dir = wal_dir(storage);
     let raft = storage.raft.as_mut()?;
     // Reading the whole log is slow, and any quorum of up to five members includes one of three.
     let configured =
@@ -156,12 +154,7 @@ pub async fn leader_has_entry(
         machine.upload_inspector()
     );
     let wal_dir = definition?.data_on_node().ok()?.log();
-    log_has_entry(machine.as_ref(), &wal_dir, entry).await
-}
-
-/// Like [`leader_has_entry`], for the write-ahead log in `wal_dir`.
-async fn log_has_entry(machine: &dyn Machine, wal_dir: &str, entry: EntryId) -> Option<bool> {
-    let names = machine.list(wal_dir).await.ok()?;
+    let names = machine.list(&wal_dir).await.ok()?;
     let name = names.iter().rfind(|name| {
         parse_segment_name(name).is_some_and(|(_, first_index)| first_index <= entry.index)
     })?;
@@ -176,7 +169,7 @@ async fn log_has_entry(machine: &dyn Machine, wal_dir: &str, entry: EntryId) -> 
         return found;
     }
     let segment_bytes = machine.metadata(&segment).await.ok()?.size_bytes;
-    let read = |offset, bytes| read_range(machine, &segment, offset, bytes);
+    let read = |offset, bytes| read_range(&*machine, &segment, offset, bytes);
     entry.is_in_segment(segment_bytes, read).await
 }
 

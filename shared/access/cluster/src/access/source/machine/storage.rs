@@ -117,10 +117,8 @@ async fn read(
     definition: Definition,
     process: &ProcessObservation,
 ) -> Option<StorageFacts> {
-    let (seen, on_node) = (
-        definition.config.data_dir(),
-        definition.data_on_node().ok()?,
-    );
+    let seen = definition.config.data_dir();
+    let on_node = definition.data_on_node().ok()?;
     // With another mount inside the data directory, the node's directory does not show what etcd would open.
     for part in ["member/wal", "member/snap/db"] {
         let mounted = definition.paths.on_node(&format!("{seen}/{part}")).ok()?;

@@ -205,8 +205,16 @@ async fn find_processes(
             engine_failure.take_if(|it| !matches!(it, SourceResult::Missing { error, .. } if error.id() == Some(docker::OTHER_CLUSTER)));
         }
     }
-    // Prefer the endpoints that the processes use to those in the installation's files.
-    let mut endpoints = target_endpoints(&processes, &options.ports);
+    // Prefer the endpoints that the processes use to those in the installation's files. The client ports
+    // help to identify the cluster to check.
+    let configs: Vec<_> = processes.iter().map(|process| &process.config).collect();
+    let is_target = in_target_cluster(&configs, &options.ports);
+    let mut endpoints = Vec::new();
+    for (config, is_target) in configs.into_iter().zip(is_target) {
+        if is_target {
+            endpoints.extend(endpoints_or_loopback(config));
+        }
+    }
     if endpoints.is_empty() {
         endpoints = configured;
     }
@@ -217,17 +225,4 @@ async fn find_processes(
         engine_failure,
         manifest_folder,
     }
-}
-
-/// Returns the endpoints of the processes in the cluster to check. Client `ports` help to identify it.
-fn target_endpoints(processes: &[ProcessObservation], ports: &[u16]) -> Vec<Endpoint> {
-    let configs: Vec<_> = processes.iter().map(|process| &process.config).collect();
-    let is_target = in_target_cluster(&configs, ports);
-    let mut endpoints = Vec::new();
-    for (config, is_target) in configs.into_iter().zip(is_target) {
-        if is_target {
-            endpoints.extend(endpoints_or_loopback(config));
-        }
-    }
-    endpoints
 }

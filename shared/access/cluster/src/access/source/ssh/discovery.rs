@@ -87,7 +87,8 @@ impl SshDiscovery<'_> {
             targets(&self.settings.ssh, known_nodes).map_err(invalid_destination_error)?;
         self.settings.nodes.clear_dial_results();
         let port_probe = PortProbe::default();
-        let mut visits = self.visit_all(targets, &port_probe).await;
+        let visit = |target| self.visit(target, &port_probe);
+        let mut visits = join_all(targets.into_iter().map(visit)).await;
         if known_nodes.is_empty() {
             let peers = self.peers(&visits).await;
             let has_member_list = peers.iter().any(|peer| peer.listed_name.is_some());
@@ -170,11 +171,6 @@ impl SshDiscovery<'_> {
                 .await;
         }
         visit
-    }
-
-    async fn visit_all(&self, targets: Vec<SshTarget>, port_probe: &PortProbe) -> Vec<NodeVisit> {
-        let visit = |target| self.visit(target, port_probe);
-        join_all(targets.into_iter().map(visit)).await
     }
 
     /// Logs in to a node, or reuses a live connection, and inspects it. A failure is stored in
@@ -277,10 +273,8 @@ impl SshDiscovery<'_> {
             find_installation(machine.as_ref(), InstallationSearch::Processes),
             machine.read_text("/proc/sys/kernel/hostname"),
         );
-        let (options, limit) = (
-            self.options.clone(),
-            machine.link().deadline(self.settings.command_timeout),
-        );
+        let options = self.options.clone();
+        let limit = machine.link().deadline(self.settings.command_timeout);
         let mut survey = survey(machine, installation.as_ref(), self.tls, options, limit).await;
         for process in &mut survey.processes {
             process.node.clone_from(&node_name);

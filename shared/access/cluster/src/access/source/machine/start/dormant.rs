@@ -87,10 +87,8 @@ pub(super) async fn missing_log(
     let is_starting = process
         .started_at
         .is_some_and(|at| jiff::Timestamp::now().duration_since(at).as_secs() < STARTING_SECONDS);
-    let (log, database) = (
-        wal_dir.map_or_else(|| format!("{data_dir}/member/wal"), str::to_owned),
-        format!("{data_dir}/member/snap/db"),
-    );
+    let log = wal_dir.map_or_else(|| format!("{data_dir}/member/wal"), str::to_owned);
+    let database = format!("{data_dir}/member/snap/db");
     let (names, has_database) = tokio::join!(machine.list(&log), machine.exists(&database));
     let is_gone = match names {
         Ok(names) => !names.iter().any(|name| name.ends_with(".wal")),

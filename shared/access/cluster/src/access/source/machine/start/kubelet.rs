@@ -209,10 +209,8 @@ pub(crate) async fn wrong_pod_path(machine: &dyn Machine, command: &[String]) ->
             );
         }
     };
-    let (value, wanted) = (
-        config["staticPodPath"].as_str().unwrap_or_default(),
-        model::ACTIVE_MANIFEST.rsplit_once('/')?.0,
-    );
+    let value = config["staticPodPath"].as_str().unwrap_or_default();
+    let wanted = model::ACTIVE_MANIFEST.rsplit_once('/')?.0;
     if Path::new(value) == Path::new(wanted) {
         return None;
     }

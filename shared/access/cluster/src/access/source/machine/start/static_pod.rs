@@ -24,10 +24,8 @@ pub(super) async fn examine(
         .strip_suffix("/server/db/etcd/config")
         .filter(|_| is_down)
     {
-        let (manifest, log) = (
-            format!("{root}/agent/pod-manifests/etcd.yaml"),
-            format!("{root}/agent/logs/kubelet.log"),
-        );
+        let manifest = format!("{root}/agent/pod-manifests/etcd.yaml");
+        let log = format!("{root}/agent/logs/kubelet.log");
         // RKE2 generates the manifest, so it has no line to correct.
         let pod = pod_error(machine, installation, &manifest, &log).await;
         failures.extend(pod.clone().err());
