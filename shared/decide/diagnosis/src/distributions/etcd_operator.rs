@@ -18,11 +18,11 @@ impl Procedures for EtcdOperator {
     fn answer_to(&self, alarm: AlarmKind) -> Option<&'static str> {
         match alarm {
             AlarmKind::NoSpace => Some(
-                "etcd-operator compacts and defragments the members, and then disarms the alarm. Wait for it. If the \
+                "Wait for etcd-operator to compact and defragment the members, and to disarm the alarm. If the \
                  alarm stays, raise `--quota-backend-bytes` in `spec.etcdOptions` of the EtcdCluster.",
             ),
             AlarmKind::Corrupt => Some(
-                "etcd-operator replaces the member that the alarm names, and deletes its volume. Wait for it. To keep \
+                "Wait for etcd-operator to replace the member that the alarm names, which deletes its volume. To keep \
                  that data, first set `spec.paused` in the EtcdCluster, and copy the volume.",
             ),
             AlarmKind::Other => None,
@@ -60,8 +60,8 @@ impl MemberProcedures for EtcdOperator {
             quote(namespace),
             quote(name)
         );
-        let text = "etcd-operator 0.3 does not replace a member that fails to start. Take a backup, and delete its \
-                    EtcdMember. The operator then removes the member, deletes its volume and adds a new one.";
+        let text = "etcd-operator 0.3 does not replace a member that fails to start. Take a backup and delete its \
+                    EtcdMember, so that the operator deletes its volume and adds a new member.";
         repair.replacement(text, [repair.view.commands().kubectl_change(&words)])
     }
 

@@ -326,6 +326,25 @@ fn every_fault_of_the_lab_has_its_cause_on_top() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
+/// Only these faults were recorded on 3.6 and 3.7.
+#[test]
+fn damaged_files_have_the_same_cause_on_3_6_and_3_7() {
+    let faults: [(&str, ApplySymptoms, &str); 6] = [
+        ("multiref", crash_loops, "db-multiref"),
+        ("meta-both", crash_loops, "db-open"),
+        ("wal-record", crash_loops, "wal-crc"),
+        ("wal-tail", crash_loops, "raft-tocommit"),
+        ("wal-missing", crash_loops, "already-bootstrapped"),
+        ("stale-data-after-removal", removed, "member-removed"),
+    ];
+    for (fault, apply_symptoms, expected) in faults {
+        for version in ["3.6.18", "3.7.5"] {
+            let assessment = assess(cluster_with_fault(version, fault, apply_symptoms));
+            assert_eq!(finding_ids(&assessment)[0], expected, "{fault} {version}");
+        }
+    }
+}
+
 /// One cause gives one finding. Any other findings are only informational.
 #[test]
 fn the_consequences_of_a_fault_merge_into_one_finding() {
