@@ -92,8 +92,11 @@ impl Platform for Systemd {
     }
 
     fn install(&mut self, node: Node, binaries: &EtcdBinaries) {
-        let (style, node) = (self.lab.style(node.0), self.lab.node(node.0));
-        style.install_programs(node, binaries).unwrap();
+        let (style, machine) = (self.lab.style(node.0), self.lab.node(node.0));
+        style.install_programs(machine, binaries).unwrap();
+        // `/usr` is an overlay, which shows changed files only after the next boot.
+        let etcd = self.lab.install(node.0, &binaries.etcd).unwrap();
+        self.shell(node, &format!("mount --bind {etcd} /usr/bin/etcd"));
     }
 
     fn cut_power(&mut self, node: Node) {
