@@ -96,6 +96,16 @@ fn keys_in_the_v2_store_need_consent() {
 }
 
 #[test]
+fn a_newer_release_needs_consent_even_if_no_newer_data_was_found() {
+    let damaged = || member(2, 30, None);
+    let mut evidence = cluster([member(2, 30, Some(30)), damaged(), damaged()]);
+    assert_eq!(blocker(&evidence), None);
+    evidence.uncertainty = Some(Uncertainty::NewerRelease(vec!["n1".to_owned()]));
+    assert_eq!(blocker(&evidence), Some(RefusalId::NewerDataExists));
+    assert_eq!(evidence.blocker(/* accepts_data_loss */ true), None);
+}
+
+#[test]
 fn a_restored_log_is_not_replayed_on_a_new_database() {
     let mut restored = member(2, 30, Some(0));
     restored.log.as_mut().unwrap().replayable_from = Some(0);

@@ -107,7 +107,15 @@ impl Evidence {
         let ledger = self.ledger(source);
         let names = Vec::from_iter(ledger.needing_consent().map(|it| it.item.name())).join(", ");
         if names.is_empty() {
-            return None;
+            // Files in an unknown format can hide newer data.
+            let Some(reason @ Uncertainty::NewerRelease(_)) = &self.uncertainty else {
+                return None;
+            };
+            return Some(Refusal::new(
+                RefusalId::NewerDataExists,
+                reason.to_string(),
+                "upgrade the plugins. To recover without the writes that only a log may have, use `recover --accept-data-loss`",
+            ));
         }
         let ahead = self.members_ahead_of(source);
         let is_proven = |it: &Entry| {
