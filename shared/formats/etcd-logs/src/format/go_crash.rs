@@ -10,6 +10,15 @@ pub(super) fn is_crash(line: &str) -> bool {
         "[signal ",
         "unexpected fault address ",
         "runtime: out of memory",
+        // The runtime prints these for a signal that does not come from Go code, and exits.
+        "SIGABRT: abort",
+        "SIGBUS: bus error",
+        "SIGFPE: floating-point exception",
+        "SIGILL: illegal instruction",
+        "SIGQUIT: quit",
+        "SIGSEGV: segmentation violation",
+        "SIGSYS: bad system call",
+        "SIGTRAP: trace trap",
     ]
     .iter()
     .any(|header| line.starts_with(header))

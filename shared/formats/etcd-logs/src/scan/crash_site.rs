@@ -21,6 +21,8 @@ const DECODER_FUNCTIONS: &[(&str, &str)] = &[
 
 /// Parts of the import paths of etcd's server, raft and bbolt.
 const ETCD_PACKAGES: &[&str] = &["etcd.io/", "etcd-io/", "coreos/", "boltdb/"];
+/// Other programs keep their own data with these, such as containerd and Docker's swarm mode.
+const STORAGE_PACKAGES: &[&str] = &["bolt", "/raft.", "/raft/"];
 /// etcd links these, so they can be all that the top of its stack shows.
 const LIBRARIES: &[&str] = &[
     "go.opentelemetry.io/",
@@ -48,13 +50,20 @@ pub(crate) fn crash_site(panics: &[PanicTrace]) -> Option<&String> {
 }
 
 /// Blames a panic on the program that embeds or uses etcd, if the stack has its functions and none of etcd's.
+/// Returns the problems that the panic then shows in that program's own data, and not in etcd's.
 pub(super) fn blame_program(
     failure: &mut Failure,
     panics: &[PanicTrace],
     platform: Option<Platform>,
-) {
+) -> Vec<String> {
+    // k3s and RKE2 open etcd's database themselves.
+    let is_storage = |name: &String| {
+        platform != Some(Platform::Rancher) && STORAGE_PACKAGES.iter().any(|it| name.contains(it))
+    };
     let is_etcd = |name: &String| {
-        ETCD_PACKAGES.iter().any(|it| name.contains(it)) && !name.contains("etcd/client")
+        ETCD_PACKAGES.iter().any(|it| name.contains(it))
+            && !name.contains("etcd/client")
+            && !is_storage(name)
     };
     // The path of a package in Go's own library has no dot before its first slash.
     let is_other_program = |name: &String| {
@@ -75,14 +84,21 @@ pub(super) fn blame_program(
             Some(Platform::Rancher) => ExitReporter::Host,
             _ => ExitReporter::Program,
         };
+        if functions().any(is_storage) {
+            return std::mem::take(&mut failure.ids);
+        }
     }
+    Vec::new()
 }
 
 /// Attributes a panic that matched no known problem (`failure.ids` is empty) to the file that was being
 /// decoded. Adds that problem's ID to `failure`, and returns one occurrence of it.
 pub(super) fn attribute_panic(failure: &mut Failure, panics: &[PanicTrace]) -> Option<Hit> {
     // The runtime reports a deadlock or a lack of memory as `fatal error`, wherever it happens.
-    if !failure.ids.is_empty() || !failure.evidence.text.starts_with("panic: ") {
+    if !failure.ids.is_empty()
+        || failure.reporter == ExitReporter::Program
+        || !failure.evidence.text.starts_with("panic: ")
+    {
         return None;
     }
     let function = crash_site(panics)?;

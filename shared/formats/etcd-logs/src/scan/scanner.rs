@@ -242,6 +242,13 @@ impl<'c> Scanner<'c> {
         let mut matched = false;
         if record.header.format == Format::GoTrace {
             self.add_stack_frame(line.text);
+            // The first line of a crash can be lost, or glued to a record that it interrupted.
+            let run = &self.run.summary;
+            let is_explained = run.failure.is_some() || run.has_client_panic;
+            if line.text.starts_with("goroutine ") && !is_explained && run.unmatched_error.is_none()
+            {
+                self.run.summary.unmatched_error = Some(sanitize(line.text));
+            }
         } else {
             for candidate in line.candidates {
                 if let Candidate::Event { index, text_index } = *candidate {
@@ -442,10 +449,11 @@ impl<'c> Scanner<'c> {
         let restarting = crashed_run.is_some();
         let mut run = crashed_run.unwrap_or(self.run);
         let is_serving = run.summary.ready_line.is_some() && run.summary.signal.is_none();
+        let mut foreign_ids = Vec::new();
         // If the run crashed, report the cause of the crash instead of a restart loop.
         let inferred_hit = match &mut run.summary.failure {
             Some(failure) => {
-                crash_site::blame_program(failure, &run.panics, self.stats.platform);
+                foreign_ids = crash_site::blame_program(failure, &run.panics, self.stats.platform);
                 crash_site::attribute_panic(failure, &run.panics)
             }
             None => self.restarts.current_loop(self.stats.last_time, is_serving),
@@ -472,6 +480,7 @@ impl<'c> Scanner<'c> {
             restarting,
             stats: self.stats,
         };
+        scan.hits.retain(|hit| !foreign_ids.contains(&hit.id));
         // A snap is denied every path outside its own directories, whoever owns that path.
         let is_confined = |it: &&mut Hit| it.id == "perm" && !it.last.text.contains("/var/snap/");
         if scan.stats.is_snap
