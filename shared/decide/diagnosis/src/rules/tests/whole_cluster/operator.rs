@@ -97,6 +97,9 @@ impl Operator<'_> {
         {
             self.world.nodes[index].clear(&[ForceFlag]);
         }
+        if text.contains("Wait for etcd-operator to compact") && self.world.has_quorum() {
+            self.world.has_alarm = false;
+        }
         let is_managed = self
             .distribution
             .is_some_and(|it| it.procedures().manages_members());
