@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Input for `promtool test rules`. Its clock starts at 0.
-rule_files: [../../plugins/kubectl-etcd-health/deploy/alerts.yaml]
+rule_files: [../../../plugins/kubectl-etcd-health/deploy/alerts.yaml]
 tests:
   - interval: 1m
     input_series:
