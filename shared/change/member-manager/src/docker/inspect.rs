@@ -78,7 +78,7 @@ impl DockerNode {
             let obstacle = settings_file::edit_obstacle(file, path, in_layer, &view.place);
             view.obstacles.extend(obstacle);
         }
-        view.etcd_version = self.etcd_version(&template.inspect).await;
+        view.etcd_version = self.etcd_version(&template).await;
         if has_current {
             let reason = self.exit_reason(&template.inspect, &process, view.runtime);
             view.exit_log_line = reason.await;
@@ -184,13 +184,15 @@ impl DockerNode {
     }
 
     /// Runs `etcd --version` in the member's image. The result is cached, even if it is `None`.
-    async fn etcd_version(&self, inspect: &Value) -> Option<Version> {
+    async fn etcd_version(&self, template: &Template) -> Option<Version> {
         if let Some(cached) = self.cache.borrow().version {
             return cached;
         }
         let helper = self.helper_binary().await.ok()?;
-        let runner = self.runner_with_binary(inspect, helper, /* mounts */ Vec::new());
-        let version = data::etcd_version(&runner, &view::etcd_program(inspect)).await;
+        let (inspect, program) = (&template.inspect, view::etcd_program(&template.inspect));
+        let mounts = mounts::over_program(template.mounted.mounts(), &program);
+        let runner = self.runner_with_binary(inspect, helper, mounts);
+        let version = data::etcd_version(&runner, &program).await;
         self.cache.borrow_mut().version = Some(version);
         version
     }

@@ -34,6 +34,19 @@ pub(super) fn for_helper<'a>(mounts: &'a [Mount], path: &str, data_dir: &str) ->
     (mount.volume.is_lasting() && !mount.is_inside(data_dir)).then_some(mount)
 }
 
+/// The mounts that may replace the image's `program`, which is a path or a name.
+pub(super) fn over_program(mounts: &[Mount], program: &str) -> Vec<Value> {
+    let holder = Mount::holding(mounts, program).map(|(mount, _)| mount);
+    let is_in_path = |it: &Mount| it.target.ends_with("bin") || it.target.ends_with("bin/etcd");
+    let mut requests = Vec::new();
+    for mount in mounts {
+        if holder == Some(mount) || !program.contains('/') && is_in_path(mount) {
+            requests.extend(mount_request(mount, /* is_read_only */ true));
+        }
+    }
+    requests
+}
+
 /// The helper's mounts: the data, the TLS files (read-only) and `--aside-dir`. They are the same for
 /// every request, so that one helper container is enough.
 pub fn helper_mount_specs(mounts: &[Mount], data: &[&Mount], paths: &DataPaths) -> Vec<Value> {
@@ -62,6 +75,18 @@ pub fn helper_mount_specs(mounts: &[Mount], data: &[&Mount], paths: &DataPaths) 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_version_is_read_from_a_program_that_is_mounted_over_the_image() {
+        let mount = |target: &str| Mount::new(target, "", model::Storage::Bind("/host".to_owned()));
+        let all = [mount("/var/lib/etcd"), mount("/usr/local/bin/etcd")];
+        for program in ["/usr/local/bin/etcd", "etcd"] {
+            let requests = over_program(&all, program);
+            let targets = Vec::from_iter(requests.iter().map(|it| it["Target"].clone()));
+            assert_eq!(targets, ["/usr/local/bin/etcd"]);
+        }
+        assert!(over_program(&all, "/opt/etcd").is_empty());
+    }
 
     #[test]
     fn certificates_on_a_mount_inside_the_data_are_not_looked_at() {
