@@ -15,7 +15,7 @@ use super::operation::is_running;
 use crate::abandon::lock_file_refusal;
 use crate::member::refusals::certificate::validity_problem;
 use crate::member_files::comparison::Subject;
-use crate::nodes::ReachedNode;
+use crate::nodes::{ReachedNode, obstacle_refusal};
 use crate::recover::Recovery;
 use crate::way_back;
 
@@ -46,6 +46,13 @@ pub(crate) async fn check_start(
         .filter(|holder| !has_started_successor(context, holder))
     {
         return refuse(lock_file_refusal(holder, &node_view, &context.options));
+    }
+    // Files that cannot be located cannot be checked.
+    let mut obstacles = node_view.obstacles.iter();
+    if node_view.data.data_dir.is_empty()
+        && let Some(obstacle) = obstacles.find(|it| it.refusal == RefusalId::DataMountPoint)
+    {
+        return refuse(obstacle_refusal(obstacle));
     }
 
     let view = ClusterView::new(&observation);

@@ -71,7 +71,8 @@ pub(crate) async fn add_node_facts(
 
 /// Returns the machine on which the paths in `node_view` lead to the member's files.
 async fn machine_with_data(node: &ReachedNode, node_view: &NodeView) -> Option<Arc<dyn Machine>> {
-    if node_view.data.in_container_layer {
+    // The directory is empty if its place on the node is unknown.
+    if node_view.data.in_container_layer || node_view.data.data_dir.is_empty() {
         return None;
     }
     node.manager
