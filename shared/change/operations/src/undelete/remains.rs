@@ -7,9 +7,11 @@ use std::path::Path;
 
 use base::error::ShownError;
 use cluster::data::{MemberRemains, StoredData};
+use etcd_files::contents::Depth;
 use jiff::Timestamp;
 use kube_objects::remains::{Remains, Search, Trace};
 use kube_objects::{EncryptionConfig, Object, ResourceName, Selection, StoredValue};
+use model::{Version, releases};
 use recreation::remains::{Evidence, Resolved};
 use recreation::{Content, Instance};
 
@@ -23,6 +25,15 @@ pub(super) struct Query<'a> {
     pub since: Option<Timestamp>,
     /// The UID of kube-system according to the API server.
     pub cluster: Option<String>,
+}
+
+fn check_release(version: Option<Version>) -> Result<(), ShownError> {
+    if let Some(version) = version.filter(|it| releases::UNKNOWN.contains(*it)) {
+        let message =
+            format!("etcd {version} is newer than the plugins, which may misread its files");
+        return Err(ShownError::refused(message).with_hint("upgrade the plugins"));
+    }
+    Ok(())
 }
 
 impl Query<'_> {
@@ -52,11 +63,7 @@ impl Query<'_> {
         let Some(cluster) = self.files.cluster().await? else {
             return Ok(None);
         };
-        if let Some(version) = cluster.unknown_release() {
-            let message =
-                format!("etcd {version} is newer than the plugins, which may misread its files");
-            return Err(ShownError::refused(message).with_hint("upgrade the plugins"));
-        }
+        check_release(cluster.unknown_release())?;
         let MemberRemains {
             mut searched,
             failures,
@@ -113,10 +120,14 @@ impl Query<'_> {
     }
 
     pub async fn in_directory(&self, path: &Path) -> Result<Source, ShownError> {
-        let remains = self
-            .files
-            .with_data(path, async |data| self.read(data, &self.search()).await)
-            .await?;
+        let read = async |data: &StoredData| {
+            // Free pages are overwritten first, so the search must not wait for the check.
+            let remains = self.read(data, &self.search()).await?;
+            let outline = data.outline(Depth::Recent).await.ok();
+            check_release(outline.and_then(|it| it.facts.identity.cluster_version?.parse().ok()))?;
+            Ok(remains)
+        };
+        let remains = self.files.with_data(path, read).await?;
         self.complete(remains, None).await
     }
 
