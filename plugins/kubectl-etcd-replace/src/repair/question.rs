@@ -247,16 +247,8 @@ impl Repair {
                 if let [name] = &step.members[..] {
                     completed.caveat = Some(format!("Do not start {name} yourself."));
                 }
-                let is_requested = self
-                    .session
-                    .answers
-                    .rejoin
-                    .iter()
-                    .any(|it| Some(it.as_str()) == member);
                 plan.steps[..=position].rotate_right(1);
-                let is_faulty = refusals.iter().any(|it| it.id == RefusalId::LogDiffers);
                 self.session.revise(plan, (kind, completed), refusals);
-                self.session.is_join_optional = !is_about_data && !is_requested && !is_faulty;
                 break;
             }
             if is_about_data {

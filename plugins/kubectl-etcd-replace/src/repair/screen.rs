@@ -118,7 +118,7 @@ impl Repair {
                 .any(|it| rejoined_by(it).is_some());
         let is_done = assessment.verdict <= Verdict::Warning
             && !is_halfway
-            && (self.session.refusals.is_empty() || self.session.is_join_optional)
+            && self.session.refusals.is_empty()
             && assessment.observation.unfinished_runs.is_empty()
             && assessment.observation.unfinished_recovery().is_none();
         self.presenter.conclude(&self.reports);

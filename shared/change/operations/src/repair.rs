@@ -85,6 +85,7 @@ pub async fn perform(
         Work::Keep(KeptData::Cluster {
             replaced,
             overrides,
+            ..
         }) => {
             environment.options.choices.overridden.extend(overrides);
             driver.replace_as_answered(environment, replaced).await

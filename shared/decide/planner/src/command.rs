@@ -53,6 +53,8 @@ pub enum KeptData {
         replaced: String,
         /// The refusals about its data that the choice overrides. It is empty if the cluster contains that data.
         overrides: Vec<RefusalId>,
+        /// How many writes were found that the cluster lacks.
+        own_writes: usize,
     },
     /// Recovers the cluster from the files that the recovery selects. `source` only names the answer.
     Newest {
@@ -77,12 +79,18 @@ impl KeptData {
                 Self::Cluster {
                     replaced,
                     overrides,
+                    own_writes,
                 },
                 Self::Cluster {
                     replaced: member,
                     overrides: needed,
+                    own_writes: found,
                 },
-            ) => replaced == member && needed.iter().all(|id| overrides.contains(id)),
+            ) => {
+                replaced == member
+                    && found <= own_writes
+                    && needed.iter().all(|id| overrides.contains(id))
+            }
             _ => false,
         }
     }

@@ -32,8 +32,6 @@ pub struct Session {
     pub answers: Answers,
     /// Why the last operation did not run or finish.
     pub refusals: Vec<Refusal>,
-    /// Whether `refusals` only concern a join that the cluster does not need.
-    pub is_join_optional: bool,
     /// The members whose data the operator has given up, as it was compared when `--keep` was applied.
     given_up: Vec<KeptData>,
     /// The plan as it was before a refusal took the place of its first step.
@@ -197,7 +195,7 @@ impl Session {
         fresh: Option<&Plan>,
     ) -> After {
         let operation = work.operation();
-        (self.refusals, self.is_join_optional) = (Vec::new(), false);
+        self.refusals.clear();
         if let Some((next @ (Task::Restart { .. } | Task::CompareFiles), _)) =
             fresh.and_then(|it| self.planned(it))
             && !self.progress.tried.contains(next)
@@ -272,6 +270,7 @@ impl Session {
                 self.given_up.push(KeptData::Cluster {
                     replaced: name.clone(),
                     overrides: vec![RefusalId::MoreDataThanHere],
+                    own_writes: usize::MAX,
                 });
             }
         }
@@ -317,7 +316,7 @@ impl Session {
     }
 
     pub fn forget_revision(&mut self) {
-        (self.dropped_steps, self.is_join_optional) = (Vec::new(), false);
+        self.dropped_steps.clear();
     }
 }
 

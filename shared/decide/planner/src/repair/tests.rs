@@ -44,6 +44,7 @@ impl Cluster {
         let cluster = KeptData::Cluster {
             replaced: self.member(),
             overrides: Vec::from_iter(overrides),
+            own_writes: 1,
         };
         let member = KeptData::Member {
             source: self.member(),
@@ -168,4 +169,14 @@ fn every_session_ends_and_one_answer_accepts_one_loss() {
         }
     }
     assert!(accepted_count > 1000);
+}
+
+#[test]
+fn an_answer_does_not_cover_later_writes_on_a_member() {
+    let data = |own_writes| KeptData::Cluster {
+        replaced: "n5".to_owned(),
+        overrides: vec![RefusalId::MoreDataThanHere],
+        own_writes,
+    };
+    assert!(data(1).covers(&data(1)) && !data(1).covers(&data(2)));
 }

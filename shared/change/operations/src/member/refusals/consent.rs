@@ -112,6 +112,10 @@ pub(crate) fn data_choices(
             KeptData::Cluster {
                 replaced: member.clone(),
                 overrides: overrides.to_vec(),
+                own_writes: match state.old_data.containment() {
+                    Some(Containment::OwnWrites { at_least }) => *at_least,
+                    _ => 0,
+                },
             },
             &options.access_flags,
             line,
