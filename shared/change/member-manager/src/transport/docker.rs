@@ -66,7 +66,9 @@ impl HelperRunner for DockerRunner<'_> {
     }
 
     async fn program_version(&self, program: &str) -> Result<String, NodeError> {
-        let is_suitable = |helper: &HelperContainer| helper.image == self.image;
+        let is_suitable = |helper: &HelperContainer| {
+            helper.image == self.image && self.mounts.iter().all(|it| helper.mounts.contains(it))
+        };
         self.request(is_suitable, async |runner| {
             runner.version_in_image(program, &self.search_path).await
         })
