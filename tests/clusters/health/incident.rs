@@ -135,10 +135,11 @@ fn it_is_named_with_the_api_server_stopped() {
 fn kubectl_runs_it_and_the_table_can_be_read() {
     let lab = lab();
     break_it(&lab);
-    let plugins = std::path::Path::new(PLUGIN).parent().expect("a folder");
+    // kubectl removes the `..` from this path, after which the plugin does not find itself in PATH.
+    let plugin = std::fs::canonicalize(PLUGIN).unwrap();
     let kubectl = lab::setup::kubectl().expect("kubectl is set up");
     let answer = Run::with(kubectl)
-        .path_first(plugins)
+        .path_first(plugin.parent().expect("a folder"))
         .args(["etcd-health"])
         .args(lab.docker_flags())
         .run();

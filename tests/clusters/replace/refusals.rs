@@ -391,7 +391,9 @@ fn an_image_whose_version_cannot_be_read() {
     let stand = Stand::new();
     let program = stand.lab.node(1).host_path("/etc/own-etcd/etcd");
     fs::create_dir_all(program.parent().unwrap()).unwrap();
-    fs::copy(&stand.lab.binaries().etcd, &program).unwrap();
+    let wrapper = "#!/bin/sh\n[ \"$1\" != --version ] && exec /usr/local/bin/etcd \"$@\"\n";
+    fs::write(&program, wrapper).unwrap();
+    lab::Run::new("chmod").arg("+x").call([&program]);
     stand.remake(1, |made| {
         made.options(["--volume", "/etc/own-etcd:/own"]);
         "/own/etcd".clone_into(&mut made.command[0]);
