@@ -17,5 +17,6 @@ pub fn advised_defrag(user: &User, finding: &str) -> String {
 pub fn printed(text: &str, verb: &str) -> Option<String> {
     let start = format!("kubectl etcd-replace {verb}");
     let command = lab::printed_commands(text).find(|it| it.starts_with(&start))?;
-    Some(format!("{command} --yes"))
+    let flag = if verb == "resume" { "" } else { " --yes" };
+    Some(format!("{command}{flag}"))
 }

@@ -38,6 +38,7 @@ pub fn run_printed(operator: &Operator, command: &str) {
         .strip_prefix("kubectl etcd-replace ")
         .or(command.strip_prefix("kubectl-etcd_replace "))
     {
+        Some(arguments) if arguments.starts_with("resume") => operator.replace(arguments, 0, &[]),
         Some(arguments) => operator.replace(&format!("{arguments} --yes"), 0, &[]),
         None => {
             println!("$ {command}");
