@@ -12,14 +12,17 @@ const FIRST_AHEAD_BYTES: u64 = 16 * 1024;
 const MAX_AHEAD_BYTES: u64 = 64 * 1024;
 /// The largest forward jump that still counts as sequential.
 const MAX_SEQUENTIAL_GAP_BYTES: u64 = 32 * 1024;
+/// Some processors copy much more slowly to an address that is not a multiple of this.
+const CACHE_LINE_BYTES: usize = 64;
 
 /// A buffered reader with read-ahead, so that one system call reads several adjacent pages.
 pub struct ReadAheadBuffer<'s> {
     source: &'s dyn Source,
-    /// Only the first `buffered_bytes` bytes are valid.
+    /// Only the `buffered_bytes` bytes after the first `padding` are valid.
     buffer: Vec<u8>,
+    padding: usize,
     buffered_bytes: u64,
-    /// The offset in the source at which `buffer` starts.
+    /// The offset in the source of the first valid byte.
     start: u64,
     read_ahead_bytes: u64,
 }
@@ -29,6 +32,7 @@ impl<'s> ReadAheadBuffer<'s> {
         Self {
             source,
             buffer: Vec::new(),
+            padding: 0,
             buffered_bytes: 0,
             start: 0,
             read_ahead_bytes: 0,
@@ -72,19 +76,22 @@ impl<'s> ReadAheadBuffer<'s> {
         let buffer_offset =
             usize::try_from(offset - self.start).map_err(|_| io::ErrorKind::UnexpectedEof)?;
         self.buffer
-            .get(buffer_offset..)
+            .get(self.padding + buffer_offset..)
             .and_then(|rest| rest.get(..bytes))
             .ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
     }
 
     fn fill(&mut self, offset: u64, bytes: u64) -> io::Result<()> {
         let length = usize::try_from(bytes).map_err(|_| io::ErrorKind::OutOfMemory)?;
-        if self.buffer.len() < length {
-            self.buffer.resize(length, 0);
+        let padded_length = length.saturating_add(CACHE_LINE_BYTES);
+        if self.buffer.len() < padded_length {
+            self.buffer.resize(padded_length, 0);
+            self.padding = self.buffer.as_ptr().addr().wrapping_neg() % CACHE_LINE_BYTES;
         }
         self.buffered_bytes = 0;
         self.start = offset;
-        let buffer = self.buffer.get_mut(..length).unwrap_or_default();
+        let range = self.padding..self.padding + length;
+        let buffer = self.buffer.get_mut(range).unwrap_or_default();
         self.source.read_exact_at(offset, buffer)?;
         self.buffered_bytes = bytes;
         Ok(())
