@@ -131,12 +131,13 @@ fn files_are_copied_only_if_their_node_cannot_check_them(outage: &Outage) {
     let files = lab::paths_in(&snap);
     let newest = files
         .filter(|path| path.extension().is_some_and(|it| it == "snap"))
-        .max();
+        .max()
+        .unwrap();
     let stray = snap.join("my copy.snap");
-    fs::copy(newest.unwrap(), &stray).unwrap();
+    fs::rename(&newest, &stray).unwrap();
     let plan = outage.user.expect(&["recover", "--dry-run"], 4, COPIED);
     plan.assert_stdout(NO_LOSS);
-    fs::remove_file(stray).unwrap();
+    fs::rename(stray, newest).unwrap();
 }
 
 fn with_raft_snapshots(release: &str) -> LabSpec {
