@@ -282,7 +282,7 @@ fn a_second_restore_of_a_backup_needs_consent_for_the_writes_in_the_logs() {
     }
     assert_eq!(user.run_directory(), None);
 
-    // This is the procedure in docs/reference/commands.md.
+    // This is the procedure in docs/guides/recover.md.
     restore(0, "member/snap/db");
     user.recover(&[]);
     outage.assert_recovered(&all, &keys);

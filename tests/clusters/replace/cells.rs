@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Every cell of `docs/development/design/replace-start-table.md`: what is there decides where it starts.
+//! Every cell of `operations::replace::start`: what is there decides where it starts.
 //!
 //! The public checks that take only a `Stand` run in `faults.rs`, after the diagnosis of their fault.
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Real etcd clusters on real Docker engines, in namespaces of one machine, and real faults to
-//! break them with. `docs/development/lab.md` has the picture, the names and the traps.
+//! break them with. `docs/development/lab.md` has the layout and the traps.
 //!
 //! ```no_run
 //! # fn main() -> lab::Result<()> {

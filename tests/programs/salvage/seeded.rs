@@ -2,7 +2,7 @@
 
 //! Seeded damage of each kind, compared with the acknowledged writes.
 //!
-//! With `--share all`, the output is the table in `docs/development/design/salvage.md`.
+//! With `--share all`, the output is the source of the table in `docs/development/design/db.md`.
 
 use fastrand::Rng;
 

@@ -135,9 +135,9 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let root = directory.path();
         let pages: Vec<Page> = ["same", "changed", "missing"]
-            .map(|name| Page::new("docs/reference/catalogue", name, name.to_owned()))
+            .map(|name| Page::new("docs/man", name, name.to_owned()))
             .into();
-        let folder = root.join("docs/reference/catalogue");
+        let folder = root.join("docs/man");
         fs::create_dir_all(&folder).unwrap();
         for (name, text) in [("same", "same"), ("changed", "other"), ("stale", "old")] {
             fs::write(folder.join(name), text).unwrap();
@@ -145,7 +145,7 @@ mod tests {
         let differing = out_of_step(root, &pages).unwrap();
         assert_eq!(
             shown(&differing),
-            "docs/reference/catalogue/changed, docs/reference/catalogue/missing, docs/reference/catalogue/stale"
+            "docs/man/changed, docs/man/missing, docs/man/stale"
         );
         write(root, &pages, &differing).unwrap();
         assert!(out_of_step(root, &pages).unwrap().is_empty());

@@ -4,7 +4,6 @@
 
 #[cfg(test)]
 mod advised_flags;
-mod catalogue;
 mod command;
 #[cfg(test)]
 mod command_lines;
@@ -14,6 +13,6 @@ mod links;
 mod man;
 mod page;
 mod pages;
-mod tables;
+mod refusals;
 
 pub use command::Docs;

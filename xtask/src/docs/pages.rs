@@ -3,16 +3,15 @@
 use base::error::ShownError;
 
 use super::page::Page;
-use super::{catalogue, completions, man, tables};
+use super::{completions, man, refusals};
 
 /// Folders in which every file is generated, so that a page of a removed thing is noticed.
-pub const FOLDERS: &[&str] = &["docs/reference/catalogue", "docs/man", "completions"];
+pub const FOLDERS: &[&str] = &["docs/man", "completions"];
 
 /// Every generated file.
 pub fn pages() -> Result<Vec<Page>, ShownError> {
-    let mut pages = catalogue::pages()?;
-    pages.extend(man::pages()?);
+    let mut pages = man::pages()?;
     pages.extend(completions::pages());
-    pages.extend(tables::pages());
+    pages.push(refusals::page());
     Ok(pages)
 }

@@ -14,7 +14,7 @@ use super::{damage, request, tar_file};
 /// Describes the fault to the user.
 pub const DESCRIPTION: &str = "its database refers to one page twice: it panics at every start";
 
-/// The number of restarts that counts as a crash loop (`docs/guides/replace.md`).
+/// The number of restarts that counts as a crash loop.
 const CRASH_LOOP_RESTARTS: u64 = 2;
 /// etcd walks the whole database before it finds the fault.
 const CRASH_LOOP_TIMEOUT: Duration = Duration::from_secs(600);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Divides the selected deletions where their names were created again, so that no run combines two installations.
-//! `docs/development/design/undelete.md` explains the rules.
+//! `docs/development/design/db.md` explains the rules.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -40,7 +40,7 @@ pub use diagnosis::{
     Verdict, report_text,
 };
 pub use error::{LogError, MAX_MEMBERS};
-pub use explain::{catalogue_markdown, explain, explain_list, wrap};
+pub use explain::{explain, explain_list, wrap};
 pub use fatal_line::{exit_log_line, fatal_line, log_message};
 pub use line::{Format, Level, LogLine, Wrapper, is_secret_setting, redact_setting, sanitize};
 pub use matching::{Pattern, PatternError};

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use MemberState::{Crashed, Running, Serving, Starting, Stopped};
 use Verdict::{Damaged, Sound, Warning};
 use etcd_logs::{
-    Catalogue, ExitKind, LogDiagnosis, LogError, MemberState, Verdict, catalogue,
-    catalogue_markdown, explain, explain_list, report_text,
+    Catalogue, ExitKind, LogDiagnosis, LogError, MemberState, Verdict, catalogue, explain,
+    explain_list, report_text,
 };
 
 /// Captured cases: the file's name (without `.log`), cause, verdict and state at the log's end.
@@ -593,23 +593,5 @@ fn explain_tells_all_there_is_about_a_signature() {
             text.contains("What to do") && text.contains("References"),
             "{text}"
         );
-    }
-}
-
-#[test]
-fn the_pages_name_every_signature_once() {
-    let pages = catalogue_markdown(load_catalogue());
-    assert_eq!(pages.len(), 15);
-    let (index, groups) = pages.split_first().unwrap();
-    for signature in load_catalogue().signatures() {
-        let heading = format!("\n## {}\n", signature.id);
-        assert_eq!(
-            groups
-                .iter()
-                .filter(|(_, page)| page.contains(&heading))
-                .count(),
-            1
-        );
-        assert!(index.1.contains(&format!("#{})", signature.id)));
     }
 }

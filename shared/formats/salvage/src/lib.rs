@@ -5,7 +5,7 @@
 //! A [`Salvage`] searches every page of every database for records, and chooses a base: the keys at
 //! one revision, and the WAL entry that wrote that revision. Real etcd replays the rest of the WAL
 //! on that base, and the result is compared with the records that were found. The input files are
-//! only read. `docs/development/design/salvage.md` describes the evidence that each record needs.
+//! only read. `docs/development/design/db.md` describes the evidence that each record needs.
 //!
 //! The modules share these terms:
 //! - A *record* is one revision of one key in the bucket `key`. Pages can hold several *copies* of

@@ -9,7 +9,7 @@ use diagnosis::report::{Assessment, Severity};
 use diagnosis::rules::{Cause, brief};
 use planner::Remedy;
 
-use super::text::{access_summary, notes, skipped_check_sentences};
+use super::text::{access_summary, further_reading, notes, skipped_check_sentences};
 use super::{ReportOptions, columns};
 
 /// Renders the report for a screen reader (`--plain`), with one self-contained sentence for each fact.
@@ -93,7 +93,7 @@ fn write_finding(
         let _ = writeln!(out, "Related findings: {}.", finding.symptoms.join(", "));
     }
     if options.is_wide() && !finding.reference.is_empty() {
-        let _ = writeln!(out, "Reference: {}", finding.reference);
+        let _ = writeln!(out, "Reference: {}", further_reading(finding));
     }
 }
 

@@ -303,9 +303,18 @@ fn finding_body(finding: &Finding, options: ReportOptions, limit: usize) -> Stri
     if options.is_wide() {
         let symptoms = finding.symptoms.join(", ");
         write_labelled(&mut out, "related", &symptoms, text_width);
-        write_labelled(&mut out, "see also", &finding.reference, text_width);
+        write_labelled(&mut out, "see also", &further_reading(finding), text_width);
     }
     out
+}
+
+/// The finding's reference. A user may have no copy of the manual, so `explain` replaces a page of it.
+pub(super) fn further_reading(finding: &Finding) -> String {
+    if finding.reference.starts_with("docs/") {
+        with_invoked_names(&format!("kubectl etcd-health explain {}", finding.id)).into_owned()
+    } else {
+        finding.reference.clone()
+    }
 }
 
 /// Choices, if any, replace the plain commands.

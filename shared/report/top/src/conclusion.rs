@@ -2,7 +2,7 @@
 
 //! Decides why a database is large: accumulated objects, rewrites, missing compaction or free pages.
 //!
-//! The thresholds are our own, and `docs/development/design/top.md` lists them. History means the old
+//! The thresholds are our own. History means the old
 //! revisions that a compaction discards. Rates come from a sample: a short watch of all writes.
 
 use std::cmp::Reverse;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Finds out what fills an etcd database and who writes to it. `docs/development/design/top.md` has the method.
+//! Finds out what fills an etcd database and who writes to it. `docs/development/design/plan.md` has the method.
 //!
 //! A file, a member's keys or an API server's metrics become a [`Report`], which holds no stored value.
 

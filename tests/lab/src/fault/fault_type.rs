@@ -11,7 +11,7 @@ use crate::node::Node;
 /// Those after which the other members of three have no leader.
 const LEADERLESS: &[&str] = &["force-new-cluster-fired", "two-down", "three-down"];
 
-/// Every fault, in the order of `docs/development/lab.md`.
+/// Every fault.
 static ALL: LazyLock<Vec<Fault>> = LazyLock::new(|| {
     [
         database::FAULTS,
@@ -24,7 +24,7 @@ static ALL: LazyLock<Vec<Fault>> = LazyLock::new(|| {
     .concat()
 });
 
-/// One way to break a node. `docs/development/lab.md` says what each shows.
+/// One way to break a node. `tests/fixtures/logs` has what etcd then logs.
 #[derive(Debug, Clone, Copy)]
 pub struct Fault {
     /// Its name on the command line.

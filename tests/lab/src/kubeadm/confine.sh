@@ -1,7 +1,7 @@
 #!/bin/sh
 # Confines a kubeadm node, then runs the ordinary init script with the same arguments:
 #   confine.sh NODE_DIRECTORY NODE_NAME ...
-# A kubelet assumes that it owns the machine. docs/development/kubeadm-lab.md explains each measure.
+# A kubelet assumes that it owns the machine. docs/development/lab.md lists the measures.
 set -eu
 node=$1
 

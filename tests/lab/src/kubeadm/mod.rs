@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! A kubeadm cluster with stacked etcd, real kubelets and static pods.
-//! See `docs/development/kubeadm-lab.md`.
+//! See `docs/development/lab.md`.
 
 mod balancer;
 mod bring_up;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Finds where a cluster runs etcd. `observe` lists the API objects, and each file in `source`
-//! recognises one kind of deployment in them. `docs/guides/access.md` lists the deployments.
+//! recognises one kind of deployment in them.
 
 mod hosted;
 mod node_names;

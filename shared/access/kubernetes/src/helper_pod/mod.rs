@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! A temporary pod that runs the node helper. It gives access to a node's files and network through the
-//! API server alone. `docs/guides/access.md` lists the permissions that it needs.
+//! API server alone. `docs/reference/access.md` lists the permissions that it needs.
 
 mod cleanup_list;
 mod error;

@@ -48,7 +48,7 @@ pub use crate::view::{bootstrap_ids, member_health, parse_initial_cluster};
 
 /// A group of related rules and the function that checks them.
 pub(crate) struct Family {
-    /// The family's heading in docs/reference/rules.md.
+    /// The name that `explain` prints.
     name: &'static str,
     pub rules: &'static [Rule],
     /// Appends the family's findings about the cluster.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Finds the values of deleted keys in a member's log and in the pages of its database. It only reads, and takes
-//! no lock. `docs/development/design/undelete.md` explains what proves a value.
+//! no lock. `docs/development/design/db.md` explains what proves a value.
 
 mod lives;
 mod log;

@@ -13,7 +13,7 @@ use crate::matching::{Occurrence, Prefilter};
 
 #[derive(Debug)]
 pub struct Catalogue {
-    groups: Vec<(&'static str, Group)>,
+    groups: Vec<Group>,
     signatures: Vec<Signature>,
     events: Vec<Event>,
     /// The candidate for each prefilter key, in the same order. A key is the longest literal of a pattern.
@@ -82,7 +82,7 @@ impl Catalogue {
                 signature.group = group.letter;
                 signature.command = signature.action.as_ref().map(|it| it.line(None, None));
             }
-            groups.push((*file, group));
+            groups.push(group);
         }
         let events: Vec<Event> =
             from_yaml(EVENTS).map_err(|reason| invalid_file("events", reason))?;
@@ -93,7 +93,7 @@ impl Catalogue {
     #[cfg(test)]
     pub(crate) fn without(&self, id: &str) -> Result<Self, CatalogueError> {
         let mut groups = self.groups.clone();
-        let signatures = groups.iter_mut().flat_map(|(_, it)| &mut it.signatures);
+        let signatures = groups.iter_mut().flat_map(|it| &mut it.signatures);
         for signature in signatures {
             if signature.id == id {
                 signature.texts.clear();
@@ -103,8 +103,8 @@ impl Catalogue {
     }
 
     /// Checks that the ids in `explained_by` exist, and builds the prefilter from all patterns.
-    fn new(groups: Vec<(&'static str, Group)>, events: Vec<Event>) -> Result<Self, CatalogueError> {
-        let signature_lists = groups.iter().map(|(_, group)| &group.signatures);
+    fn new(groups: Vec<Group>, events: Vec<Event>) -> Result<Self, CatalogueError> {
+        let signature_lists = groups.iter().map(|group| &group.signatures);
         let signatures: Vec<Signature> = signature_lists.flatten().cloned().collect();
         for signature in &signatures {
             let is_unknown = |id: &&String| !signatures.iter().any(|other| other.id == **id);
@@ -151,9 +151,9 @@ impl Catalogue {
         })
     }
 
-    /// The groups with the names of their data files.
-    pub fn groups(&self) -> impl Iterator<Item = (&str, &Group)> {
-        self.groups.iter().map(|(file, group)| (*file, group))
+    /// The groups, in the order of their letters.
+    pub fn groups(&self) -> impl Iterator<Item = &Group> {
+        self.groups.iter()
     }
 
     /// All signatures, in the order of the groups.

@@ -29,7 +29,7 @@ pub(crate) const CPU_LIMIT: Rule = Rule {
     meaning: "The kernel pauses etcd when it has used its quota. That also looks like a slow disk.",
     need: Need::NodeRepair,
     remedy: "Remove or raise the limit.",
-    reference: "docs/reference/slowness.md",
+    reference: "docs/guides/slow.md",
 };
 pub(crate) const IO_LIMIT: Rule = Rule {
     id: "io-limit",

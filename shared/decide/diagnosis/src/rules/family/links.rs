@@ -22,7 +22,7 @@ pub(super) const REFUSED: Rule = Rule {
     need: Need::NodeRepair,
     remedy: "Compare --listen-peer-urls of the refusing member with its peer URL. If they agree, \
              remove the firewall rule that rejects that port.",
-    reference: "docs/reference/slowness.md",
+    reference: "docs/guides/slow.md",
 };
 pub(super) const BLOCKED: Rule = Rule {
     id: "peer-blocked",

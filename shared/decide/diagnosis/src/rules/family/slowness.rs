@@ -43,7 +43,7 @@ const UNDETERMINED: Rule = Rule {
     meaning: "The cause was not measured, or cannot be seen from the node, such as a busy hypervisor.",
     need: Need::Attention,
     remedy: "Measure for longer with `kubectl etcd-health --sample 30s`.",
-    reference: "docs/reference/slowness.md",
+    reference: "docs/guides/slow.md",
 };
 
 /// A measured cause explains these findings on the slow member itself. On other members, it explains them

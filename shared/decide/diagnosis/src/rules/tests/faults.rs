@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! Replays the logs that the test lab recorded for each injected fault, on 3.4.23 and 3.5.16. The
-//! first finding must name the fault's cause. docs/development/lab.md lists the faults.
+//! first finding must name the fault's cause. `cargo xtask lab break` lists the faults.
 
 use model::{
     Alarm, AlarmKind, ClusterId, MemberId, MemberObservation, Observation, Probe, ProbeErrorKind,

@@ -15,7 +15,7 @@ pub fn explain(catalogue: &Catalogue, id: &str) -> Option<String> {
     let signature = catalogue.get(id)?;
     let mut out = format!("{}: {}\n", signature.id, signature.title);
     let (severity, letter) = (signature.severity.name(), signature.group);
-    let (_, group) = catalogue.groups().find(|(_, it)| it.letter == letter)?;
+    let group = catalogue.groups().find(|it| it.letter == letter)?;
     let _ = writeln!(out, "severity {severity}, group {letter} ({})", group.title);
     let _ = writeln!(out, "\nWhat it means\n{}", wrap(&signature.meaning, "  "));
     let advice = signature.full_advice(None);
@@ -49,7 +49,7 @@ pub fn explain_list(catalogue: &Catalogue) -> String {
     let id_lengths = catalogue.signatures().iter().map(|s| s.id.len());
     let width = id_lengths.max().unwrap_or(0);
     let mut out = String::new();
-    for (_, group) in catalogue.groups() {
+    for group in catalogue.groups() {
         let _ = writeln!(out, "{}. {}", group.letter, group.title);
         let rows = group.signatures.iter();
         let rows = rows.map(|it| ["", &it.id, it.severity.name(), &it.title]);
@@ -59,7 +59,7 @@ pub fn explain_list(catalogue: &Catalogue) -> String {
 }
 
 /// Describes the optional settings of a signature in sentences.
-pub(super) fn notes(signature: &Signature) -> Vec<String> {
+fn notes(signature: &Signature) -> Vec<String> {
     let mut notes = Vec::new();
     if signature.rancher_remedy.is_some() {
         let remedy = signature.full_advice(Some(Platform::Rancher));
@@ -86,7 +86,7 @@ pub(super) fn notes(signature: &Signature) -> Vec<String> {
 }
 
 /// The address of an issue such as `etcd#10722` or `rancher/rancher#35248`.
-pub(super) fn issue_url(reference: &str) -> Option<String> {
+fn issue_url(reference: &str) -> Option<String> {
     let (repository, number) = reference.split_once('#')?;
     // Other references, such as a link to a section, have no number after the `#`.
     number.parse::<u32>().ok()?;
