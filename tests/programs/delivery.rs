@@ -4,6 +4,7 @@
 //! and the shells look for it.
 
 mod demo;
+mod guides;
 mod help;
 mod install;
 mod krew_install;
