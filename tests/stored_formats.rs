@@ -211,3 +211,33 @@ fn the_journal_of_a_resumed_stop_is_read() {
     assert_eq!(run.outcome, Some(Outcome::Stopped));
     parse_whole::<planner::Task>(r#"{"operation":"stop","member":"n3"}"#);
 }
+
+/// First written by commit COMMIT. A job prunes only the names that it can read.
+#[test]
+fn the_names_and_the_directories_of_scheduled_backups_are_read() {
+    use cluster::backups::{History, Job, RotatedName, parse_directories};
+    let backup = RotatedName::parse("backup-dd600910bd92531e-20270110T110000Z-r129-h2.db").unwrap();
+    assert_eq!(
+        (
+            backup.job,
+            backup.cluster.0,
+            backup.time.as_second(),
+            backup.revision,
+            backup.history
+        ),
+        (
+            Job::Backup,
+            0xdd60_0910_bd92_531e,
+            1_799_578_800,
+            129,
+            Some(History(2))
+        )
+    );
+    let defrag = RotatedName::parse("defrag-a1-20270110T110000Z-r129-unconfirmed.db").unwrap();
+    assert_eq!((defrag.job, defrag.history), (Job::Defrag, None));
+    let list = read(fixture("../format-backups/backup-directories-v1.txt"));
+    assert_eq!(
+        parse_directories(&list),
+        ["/mnt/nas/etcd backups", "/srv/prod"]
+    );
+}

@@ -1,5 +1,5 @@
 # A tag vX.Y.Z makes a release. `cargo xtask dist` does the work, here as by hand: it builds, packs,
-# and writes checksums, bills of materials, krew manifests and krew's index.
+# and writes container images, checksums, bills of materials, krew manifests and krew's index.
 name: release
 on:
   push:
@@ -47,6 +47,7 @@ jobs:
           if-no-files-found: error
           path: |
             target/dist/*.tar.gz
+            target/dist/*.oci.tar
             target/dist/*.cdx.json
   tests:
     needs: version
@@ -103,7 +104,7 @@ jobs:
           GH_REPO: ${{ github.repository }}
         run: >-
           gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file dist/notes.md
-          dist/*.tar.gz dist/*.cdx.json dist/SHA256SUMS dist/SHA256SUMS.sigstore.json dist/krew/*.yaml
+          dist/*.tar.gz dist/*.oci.tar dist/*.cdx.json dist/SHA256SUMS dist/SHA256SUMS.sigstore.json dist/krew/*.yaml
   index:
     # krew's index, where a token for its repository is set.
     needs: publish

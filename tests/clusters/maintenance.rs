@@ -19,6 +19,7 @@ mod plain;
 mod quota;
 mod repair;
 mod restart;
+mod schedule;
 mod setups;
 mod slow_link;
 mod stop;

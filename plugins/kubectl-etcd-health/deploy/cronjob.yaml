@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 #
 # Checks etcd every 15 minutes in a cluster that runs it as static pods (kubeadm, RKE2).
-# Set the image before you apply this file. See docs/guides/monitoring.md.
+# Import the image of `cargo xtask dist` on every node, or name your own. See docs/guides/monitoring.md.
 #
 # WARNING: this service account can run commands in the etcd pods. Whoever holds its token, or can
 # create a pod in the etcd-health namespace, can read and change everything in etcd, including
@@ -96,7 +96,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: check
-              image: registry.example/kubectl-etcd-health:0.1.0
+              image: localhost/kubectl-etcd:v0.1.0
               args: [--via=api-exec, --fail-on=degraded]
               terminationMessagePolicy: FallbackToLogsOnError
               securityContext:

@@ -136,6 +136,7 @@ impl RunArgs {
             aside_dir: None,
             access_flags: self.access.to_flags(),
             declared_overrides: self.overrides.declared.clone(),
+            keep: None,
         })
     }
 

@@ -7,6 +7,7 @@ mod args;
 mod commands;
 mod completion;
 mod helpers;
+mod metrics_file;
 mod overrides;
 mod rehearsal;
 mod repair;

@@ -189,11 +189,10 @@ fn promtool_accepts_the_metrics(workstation: &Workstation) {
 
 #[test]
 fn the_alert_rules_pass_their_tests() {
-    let tests = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/clusters/fleet/alerts_test.yaml"
-    );
-    promtool().call(["test", "rules", tests]);
+    for name in ["alerts_test.yaml", "backup_alerts_test.yaml"] {
+        let tests = format!("{}/clusters/fleet/{name}", env!("CARGO_MANIFEST_DIR"));
+        promtool().call(["test", "rules", &tests]);
+    }
 }
 
 #[test]

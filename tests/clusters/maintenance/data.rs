@@ -34,6 +34,36 @@ impl Data<'_> {
         assert!(self.has_alarm());
     }
 
+    /// Leaves over 100 MB of free pages in each database.
+    pub fn fragment(&self) {
+        assert!((0..106).all(|_| self.put(0)));
+        let written: Value = self.etcdctl(&["put", "x", "x", "-wjson"]).parse().unwrap();
+        self.etcdctl(&[
+            "compact",
+            "--physical",
+            &written["header"]["revision"].to_string(),
+        ]);
+        // A member frees the pages at a later commit.
+        eventually("free pages", || {
+            self.etcdctl(&["put", "x", "x"]);
+            let in_use = self.largest("dbSizeInUse");
+            lab::require(in_use < 20, format!("{in_use} MB"))
+        });
+    }
+
+    pub fn database_megabytes(&self) -> u64 {
+        self.largest("dbSize")
+    }
+
+    fn largest(&self, size: &str) -> u64 {
+        let text = self.etcdctl(&["endpoint", "status", "--cluster", "-wjson"]);
+        let members: Vec<Value> = serde_json::from_str(&text).unwrap();
+        let sizes = members
+            .iter()
+            .map(|it| it["Status"][size].as_u64().unwrap());
+        sizes.max().unwrap() / 1_000_000
+    }
+
     pub fn has_alarm(&self) -> bool {
         self.etcdctl(&["alarm", "list"]).contains("NOSPACE")
     }

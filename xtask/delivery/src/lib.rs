@@ -21,7 +21,7 @@ use cli::output::Printer;
 pub enum Command {
     /// Compile for every release platform whose standard library is installed
     CheckTargets(check_targets::CheckTargets),
-    /// Build the release archives, checksums, krew manifests and krew index
+    /// Build the release archives, container image, checksums, krew manifests and krew index
     Dist(dist::Dist),
     /// Install the kubectl and Docker plugins with their completion scripts and manual pages
     Install(install::Install),

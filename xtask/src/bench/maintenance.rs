@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! `snapshot` and `defrag` beside etcdctl's commands, on the same data.
+//! `defrag` beside etcdctl's command, on the same data.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use lab::{Lab, User, Writers};
 use serde_json::Value;
 
-use super::harness::{Cost, Harness, Measure as _, Memory, Outcome, data, ensure, labs, time};
+use super::harness::{Cost, Harness, Measure as _, Outcome, data, ensure, labs, time};
 
 /// A time in which no member acknowledged a write: its end, and its length in seconds.
 type Gap = (Timestamp, f64);
@@ -24,17 +24,6 @@ pub fn run(bench: &mut Harness, megabytes: u64) -> Outcome {
     bench.heading(&format!("{megabytes} MB, etcd {}", lab.etcd_version()));
 
     data::restore(&lab, &filled)?;
-    let [peer, ours] = bench.medians(1, ["etcdctl snapshot save", "snapshot"], || {
-        let peer = labs::save(lab.etcdctl_at(0), &bench.user.file("theirs.db"))?;
-        let ours = bench
-            .replace("snapshot ours.db")
-            .watched(Memory::Resident, &[0])?;
-        data::empty(bench.user.home.path())?;
-        Ok([peer, ours])
-    })?;
-    bench.ratio(&ours, &peer, 1.1);
-    bench.target("peak memory, MB", ours.megabytes, 100.0);
-
     free_most(&lab)?;
     let mut defrag = bench.replace("defrag --yes");
     let (mut ours, our_gaps) = while_writing(&lab, || defrag.timed())?;

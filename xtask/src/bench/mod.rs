@@ -4,6 +4,7 @@
 //!
 //! Each benchmark is one module with a function `run`, and `harness` has what they share.
 
+mod backup;
 mod by_hand;
 mod db;
 mod diff;
@@ -50,7 +51,9 @@ pub enum Bench {
     Top(Size),
     /// Diagnosing a saved log, beside ripgrep
     Logs(Size),
-    /// `kubectl etcd-replace snapshot` and `defrag` beside etcdctl's commands
+    /// `kubectl etcd-replace snapshot --keep` beside `etcdctl snapshot save`
+    Backup(Sizes),
+    /// `kubectl etcd-replace defrag` beside `etcdctl defrag`
     Maintenance(Size),
     /// docker-inspect-run, beside a bare API call, runlike, docker-autocompose and runlikers
     Inspect(Options),
@@ -94,6 +97,7 @@ impl Bench {
             Self::UndeleteFiles(size) => size.measure(printer, 1000, undelete_files::run),
             Self::Top(size) => size.measure(printer, 1000, top::run),
             Self::Logs(size) => size.measure(printer, 200, logs::run),
+            Self::Backup(sizes) => sizes.measure(printer, &[100, 1000], backup::run),
             Self::Maintenance(size) => size.measure(printer, 1000, maintenance::run),
             Self::Inspect(options) => options.measure(printer, inspect::run),
             Self::Health(options) => options.measure(printer, health::run),

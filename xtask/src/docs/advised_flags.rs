@@ -49,6 +49,7 @@ const AUDIENCES: &[(&str, &str)] = &[
     ("shared/change/operations/src/remove", "repair remove resume"),
     ("shared/change/operations/src/replace", REPLACEMENT),
     ("shared/change/operations/src/restart", "repair restart resume"),
+    ("shared/change/operations/src/rotation.rs", "snapshot defrag"),
     ("shared/change/operations/src/steps", "repair node remove defrag resume"),
     ("shared/change/operations/src/undelete", "undelete"),
     ("shared/change/rehearsal", "rehearse"),

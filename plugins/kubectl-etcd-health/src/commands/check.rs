@@ -9,7 +9,7 @@ use cli::output::Printer;
 use cli::system::shutdown_signal;
 use cluster::access::args::{AccessArgs, ViaArg};
 use cluster::access::{Environment, prompt_for_password, settings, targets_kube_context};
-use health_report::{ContextReport, FleetReport, OutputFormat, render};
+use health_report::{ContextReport, OutputFormat, health_metrics, render};
 use kubernetes::{KubeOptions, cluster_roles, current_context};
 use model::Via;
 
@@ -88,28 +88,34 @@ async fn check_and_print(args: &CheckArgs, printer: Printer) -> Result<u8, Shown
     let options = report_options(args, printer);
     if args.output == OutputFormat::Prometheus {
         // Print metrics even after an error, because monitoring has to learn that the verdict is unknown.
+        let (context, access) = metric_labels(&args.access);
         let report = ContextReport::new(
-            context_name(&args.access),
+            context,
             /* command */ String::new(),
             fleet::outcome(result.clone()),
         );
-        printer.data(&FleetReport::new(vec![report]).render(options));
+        printer.data(&health_metrics(&[report], &access));
     } else if let Ok(assessment) = &result {
         printer.data(&render(assessment, options));
     }
     Ok(exit_code(result?.verdict, args.fail_on))
 }
 
-/// The context that was checked. It is empty if the cluster was selected without one.
-pub(super) fn context_name(access: &AccessArgs) -> String {
+/// The context that was checked, and the flags that selected a cluster without one. The other is empty.
+pub(super) fn metric_labels(access: &AccessArgs) -> (String, String) {
     let selection = KubeOptions {
         kubeconfig: access.kube.kubeconfig.clone(),
         ..KubeOptions::default()
     };
     let current = || Some(current_context(&selection).ok()??.name);
     let name = access.kube.context.clone().or_else(current);
-    name.filter(|_| targets_kube_context(access, &Environment::from_process()))
-        .unwrap_or_default()
+    let environment = Environment::from_process();
+    if let Some(name) = name.filter(|_| targets_kube_context(access, &environment)) {
+        return (name, String::new());
+    }
+    let mut flags = access.to_flags();
+    flags.extend(environment.get("ETCDCTL_ENDPOINTS").map(str::to_owned));
+    (String::new(), base::url::hide_passwords(&flags.join(" ")))
 }
 
 /// Waits for a signal, so that the pod of `--via api-helper` can be removed before the exit. Never

@@ -84,9 +84,10 @@ pub fn cmd_preflight(args: &PreflightArgs, printer: Printer) -> Result<u8, Shown
         result
     });
     if args.output == Format::Prometheus {
-        let context = super::check::context_name(&args.access);
+        let (context, access) = super::check::metric_labels(&args.access);
         printer.data(&preflight_metrics(
             &context,
+            &access,
             result.as_ref().ok().map(|(forecast, _)| forecast),
         ));
     }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //! `defrag`: reclaims free space, clears a NOSPACE alarm, and raises the quota on request.
 
+use std::num::NonZeroUsize;
+
 use base::error::ShownError;
 use clap::Args;
 use cli::output::Printer;
@@ -18,8 +20,8 @@ Examples:
   # Raise the quota if live data fills it, and clear the alarm
   kubectl etcd-replace defrag --quota 4GiB --ssh 'ubuntu@{address}'
 
-  # From cron: this changes nothing and exits with 0 if nothing is worth reclaiming
-  kubectl etcd-replace defrag --yes --context prod";
+  # On a schedule: this changes nothing and exits with 0 if nothing is worth reclaiming
+  kubectl etcd-replace defrag --yes --keep 2 --context prod";
 
 const OVERRIDES: &[RefusalId] = &[
     RefusalId::NoRoom,
@@ -36,6 +38,9 @@ pub struct DefragArgs {
     /// Also raise the quota to this size, such as 4GiB. This restarts one member at a time
     #[arg(long, value_name = "SIZE", value_parser = parse_quota, conflicts_with = "name")]
     pub quota: Option<u64>,
+    /// Delete all but the last N snapshots that runs with this flag have saved of this cluster
+    #[arg(long, value_name = "N", conflicts_with_all = ["quota", "snapshot_on_node"])]
+    pub keep: Option<NonZeroUsize>,
     #[command(flatten)]
     pub mode: ModeArgs,
     #[command(flatten)]
@@ -47,7 +52,8 @@ fn parse_quota(text: &str) -> Result<u64, &'static str> {
 }
 
 pub async fn run(args: &DefragArgs, printer: Printer) -> Result<u8, ShownError> {
-    let (environment, name) = (args.run.environment(printer)?, args.name.as_deref());
+    let (mut environment, name) = (args.run.environment(printer)?, args.name.as_deref());
+    environment.options.keep = args.keep;
     let mut defrag =
         open_with_spinner(environment, |env| Defrag::open(env, name, args.quota)).await?;
     command::start(&mut defrag, args.mode.mode()).await

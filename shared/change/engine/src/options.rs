@@ -2,6 +2,7 @@
 
 //! The flags that all operations share, and the commands that repeat them.
 
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -25,6 +26,8 @@ pub struct Options {
     pub access_flags: Vec<String>,
     /// The refusals for which the running command has a flag.
     pub declared_overrides: Vec<RefusalId>,
+    /// How many of its own snapshots a scheduled job keeps. It is consent to delete, so no journal stores it.
+    pub keep: Option<NonZeroUsize>,
 }
 
 impl Options {

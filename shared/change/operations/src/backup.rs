@@ -5,7 +5,8 @@
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
-use cli::system::{create_private_dir, sync_dir};
+use cli::system::create_private_dir;
+use cluster::backups::{Job, remember_directory};
 use diagnosis::distributions::HasProcedures as _;
 use diagnosis::view::ClusterView;
 use engine::journal::Run;
@@ -15,7 +16,8 @@ use model::ClusterId;
 use planner::RefusalId;
 use serde::Serialize;
 
-use crate::steps::{check_space, save_snapshot};
+use crate::rotation::{Added, Rotation, doubt};
+use crate::steps::{check_space, save_and_verify, save_snapshot};
 
 #[derive(Debug, Serialize)]
 pub struct Backup {
@@ -32,6 +34,11 @@ pub struct Backup {
     pub unconfirmed: Option<String>,
     /// Names the other files that a restore of the whole Kubernetes cluster needs.
     pub also_needed: &'static str,
+    /// The older backups that `--keep` has deleted.
+    pub deleted: Vec<PathBuf>,
+    /// Why `--keep` did not let this snapshot replace a confirmed backup.
+    #[serde(skip)]
+    pub objection: Option<ShownError>,
 }
 
 /// Removes the incomplete file when the command ends for any reason, including Ctrl-C.
@@ -43,13 +50,20 @@ impl Drop for PartialFile {
     }
 }
 
-/// Saves a snapshot of the most advanced member to `file`, or else to the snapshot directory.
-pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backup, ShownError> {
-    if let Some(file) = file.filter(|file| file.symlink_metadata().is_ok()) {
-        return Err(
-            ShownError::usage(format!("\"{}\" already exists", file.display()))
-                .with_hint("name a new file, because a backup is never overwritten"),
-        );
+/// Saves a snapshot of the most advanced member to `target`, or else to the snapshot directory. With `--keep`,
+/// `target` is a directory.
+pub async fn save(environment: Environment, target: Option<&Path>) -> Result<Backup, ShownError> {
+    let keep = environment.options.keep;
+    if let Some(target) = target.filter(|it| it.symlink_metadata().is_ok())
+        && !(keep.is_some() && target.is_dir())
+    {
+        let hint = match (keep, target.is_dir()) {
+            (Some(_), _) => "with `--keep`, name a directory",
+            (None, true) => "name a new file, or add `--keep N` to keep the last N backups there",
+            (None, false) => "name a new file, because a backup is never overwritten",
+        };
+        let message = format!("\"{}\" already exists", target.display());
+        return Err(ShownError::usage(message).with_hint(hint));
     }
     // A context needs a run. This one is never written to a journal, so it has the default kind.
     let run = Run::new(Kind::default(), "snapshot");
@@ -93,41 +107,82 @@ pub async fn save(environment: Environment, file: Option<&Path>) -> Result<Backu
         Comparison::NotCompared(why) => Some(why),
     };
     let (run, cluster) = (context.run(), observation.cluster_id.unwrap_or_default());
-    let path = match file {
-        Some(file) => std::path::absolute(file),
-        None => {
-            let directory = context.options.snapshot_dir();
-            create_private_dir(&directory)
-                .map(|()| directory.join(format!("etcd-{cluster}-{}.db", run.stamp)))
-        }
+    let directory = context.options.snapshot_dir();
+    let path = match (target, keep) {
+        (Some(target), _) => std::path::absolute(target),
+        (None, Some(_)) => Ok(directory),
+        (None, None) => create_private_dir(&directory)
+            .map(|()| directory.join(format!("etcd-{cluster}-{}.db", run.stamp))),
     };
     let path = path.map_err(|error| {
         ShownError::failed("cannot prepare the directory of the snapshot").caused_by(error)
     })?;
-    let partial = PartialFile(path.with_file_name(format!(".etcd-{}.db.part", run.run)));
+    let open = |keep| Rotation::open(&path, Job::Backup, cluster, keep);
+    let rotation = keep.map(open).transpose()?;
+    // Declared after the rotation, so that it is removed while the lock is still held.
+    let partial = PartialFile(match &rotation {
+        Some(rotation) => rotation.partial.clone(),
+        None => path.with_file_name(format!(".etcd-{}.db.part", run.run)),
+    });
+    let doubt = doubt(&view, source);
     let saved = async {
-        check_space(path.parent().unwrap_or(&path), source.database_bytes())?;
+        check_space(partial.0.parent().unwrap_or(&path), source.database_bytes())?;
         let client = context.cluster.client(source.endpoint()).await?;
-        save_snapshot(&context, &client, source.label(), &partial.0, &path).await
+        let Some(rotation) = &rotation else {
+            let saved = save_snapshot(&context, &client, source.label(), &partial.0, &path).await?;
+            let path = path.clone();
+            return Ok((
+                saved,
+                Added {
+                    path,
+                    ..Added::default()
+                },
+            ));
+        };
+        let saved = save_and_verify(&context, &client, source.label(), &partial.0).await?;
+        let mut added = rotation
+            .add(saved.revision().unwrap_or(0), doubt.is_none())
+            .await?;
+        if let Err(error) = remember_directory(&path) {
+            added.warnings.push(format!(
+                "other commands will not search {path:?}, because it could not be recorded: {error}"
+            ));
+        }
+        Ok((saved, added))
     };
-    let saved = saved
+    let (saved, added) = saved
         .await
         .map_err(|failure| to_backup_error(failure, &context))?;
-    // Sync the directory, so that the file's final name survives a power failure.
-    sync_dir(path.parent().unwrap_or(&path)).map_err(|error| {
-        let message = format!("cannot sync the directory of \"{}\"", path.display());
-        ShownError::failed(message).caused_by(error)
-    })?;
-    if let Some(warning) = view.divergence_warning(source) {
-        context.warn(&warning);
+    for warning in added
+        .warnings
+        .iter()
+        .chain(&view.divergence_warning(source))
+    {
+        context.warn(warning);
     }
-    let content = saved.report.state.and_then(|state| state.content);
+    let objection = match (doubt.filter(|_| keep.is_some()), added.lost_history) {
+        (Some(why), _) => Some((
+            "this snapshot is unconfirmed, so it replaces no confirmed backup",
+            why,
+        )),
+        (None, Some(why)) => Some((
+            "the cluster seems to have been wiped or restored, so its earlier backups will never be deleted",
+            why,
+        )),
+        (None, None) => None,
+    };
+    let health = context.options.health_command();
     Ok(Backup {
         schema: "kubectl-etcd/snapshot-report/v1",
-        path,
+        path: added.path,
+        deleted: added.deleted,
+        objection: objection.map(|(message, why)| {
+            let hint = format!("Check the cluster:\n  {health}");
+            ShownError::refused(message).caused_by(why).with_hint(hint)
+        }),
         cluster_id: observation.cluster_id,
         member: source.label().to_owned(),
-        revision: content.map(|content| content.current_revision),
+        revision: saved.revision(),
         bytes: saved.sum.bytes,
         sha256: saved.sum.trailer.computed_sha256,
         is_current: source.health.is_healthy(),

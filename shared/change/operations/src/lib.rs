@@ -20,6 +20,7 @@ pub mod repair;
 pub mod replace;
 pub mod restart;
 mod restart_policy;
+mod rotation;
 mod steps;
 pub mod stop;
 pub mod undelete;

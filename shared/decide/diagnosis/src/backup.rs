@@ -2,17 +2,23 @@
 
 //! What `preflight` says about the newest backup.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use recovery::fit::{Aspect, Check, Outcome};
 use serde::Serialize;
 
 use crate::report::Verdict;
+
+/// A daily job has missed a run by then.
+const MAX_AGE: SignedDuration = SignedDuration::from_hours(25);
 
 #[derive(Clone, Debug, Serialize)]
 pub struct BackupReport {
     /// The path that the user named.
     pub path: Option<String>,
     pub searched_nodes: usize,
+    /// A sentence about backups that this user may not read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub not_searched: Option<String>,
     pub newest: Option<NewestBackup>,
     /// `None` without node access, and for a cluster that has no Kubernetes Leases.
     pub log: Option<LogReach>,
@@ -85,6 +91,14 @@ impl BackupReport {
 }
 
 impl NewestBackup {
+    pub fn taken_at(&self) -> Timestamp {
+        self.last_written.unwrap_or(self.modified)
+    }
+
+    pub fn is_old(&self, now: Timestamp) -> bool {
+        now.duration_since(self.taken_at()) > MAX_AGE
+    }
+
     pub fn fit_outcome(&self) -> Outcome {
         let of_members = match self.has_these_members {
             Some(true) => Outcome::Matches,

@@ -55,7 +55,7 @@ pub use files::{Damage, FileCheck, InspectOptions, StartCheck, database_file_siz
 pub use history::compare_with_log;
 pub use identity::{
     AccessChange, Alarm, AlarmKind, ConfState, DatabaseState, Identity, Member, ROOT,
-    read_database_state, root_users,
+    read_database_state, read_last_record, root_users,
 };
 pub use layout::{Meta, MetaFault};
 pub use logged_members::logged_members;

@@ -51,7 +51,7 @@ impl FleetReport {
         match options.format {
             OutputFormat::Json => pretty_json(&self.document()),
             OutputFormat::Yaml => serde_saphyr::to_string(&self.document()).unwrap_or_default(),
-            OutputFormat::Prometheus => metrics::encode(&self.reports),
+            OutputFormat::Prometheus => metrics::encode(&self.reports, ""),
             _ if options.plain => self.plain_text(!options.no_headers),
             _ => self.table(options),
         }

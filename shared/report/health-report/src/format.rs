@@ -20,7 +20,10 @@ pub fn render(assessment: &Assessment, options: ReportOptions) -> String {
         OutputFormat::Prometheus => {
             let outcome = Outcome::Assessed(Box::new(assessment.clone()));
             // The report of a single cluster needs neither a context name nor a command for details.
-            metrics::encode(&[ContextReport::new(String::new(), String::new(), outcome)])
+            metrics::encode(
+                &[ContextReport::new(String::new(), String::new(), outcome)],
+                "",
+            )
         }
         OutputFormat::Json => pretty_json(&to_json(assessment)),
         OutputFormat::Yaml => yaml(&to_json(assessment)),

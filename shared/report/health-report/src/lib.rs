@@ -2,6 +2,7 @@
 
 //! Renders the assessment of one cluster ([`render`]) or of many ([`FleetReport`]) in each output format.
 
+mod backup_metrics;
 mod columns;
 mod component_status;
 mod context;
@@ -17,10 +18,12 @@ mod table;
 mod text;
 mod upgrade;
 
+pub use backup_metrics::{LastBackup, backup_metrics};
 pub use context::{ContextReport, Outcome};
 pub use fleet::FleetReport;
 pub use format::{render, yaml};
 pub use json::pretty_json;
+pub use metrics::encode as health_metrics;
 pub use options::{OutputFormat, ReportOptions};
 pub use plan::render_steps;
 pub use preflight::{preflight_metrics, render_preflight};

@@ -7,20 +7,52 @@ use prometheus::{IntGaugeVec, Opts, Registry, TextEncoder};
 
 use crate::context::{ContextReport, VERDICTS};
 
-pub fn encode(reports: &[ContextReport]) -> String {
+/// The gauges of one text file.
+pub(crate) struct Gauges {
+    registry: Registry,
+    prefix: &'static str,
+    /// The label that every gauge has, before its own.
+    first_label: &'static str,
+}
+
+impl Gauges {
+    /// Unless `access` is empty, it becomes a label that tells apart clusters which have no context.
+    pub fn new(
+        prefix: &'static str,
+        first_label: &'static str,
+        access: &str,
+    ) -> prometheus::Result<Self> {
+        let labels =
+            (!access.is_empty()).then(|| [("access".to_owned(), access.to_owned())].into());
+        Ok(Self {
+            registry: Registry::new_custom(None, labels)?,
+            prefix,
+            first_label,
+        })
+    }
+
+    pub fn add(&self, name: &str, labels: &[&str], help: &str) -> prometheus::Result<IntGaugeVec> {
+        let options = Opts::new(name, help).namespace(self.prefix);
+        let gauge = IntGaugeVec::new(options, &[&[self.first_label], labels].concat())?;
+        self.registry
+            .register(Box::new(gauge.clone()))
+            .map(|()| gauge)
+    }
+
+    pub fn encode(&self) -> prometheus::Result<String> {
+        TextEncoder::new().encode_to_string(&self.registry.gather())
+    }
+}
+
+pub fn encode(reports: &[ContextReport], access: &str) -> String {
     // The library rejects only invalid metric and label names, and those are constants.
-    try_encode(reports).unwrap_or_default()
+    try_encode(reports, access).unwrap_or_default()
 }
 
 /// Declares the gauges, sets them for each context, and renders them as text.
-fn try_encode(reports: &[ContextReport]) -> prometheus::Result<String> {
-    let registry = Registry::new();
-    // Every gauge has the label `context`, followed by its own `labels`, if any.
-    let gauge = |name: &str, labels: &[&str], help: &str| {
-        let options = Opts::new(name, help).namespace("etcd_health");
-        let gauge = IntGaugeVec::new(options, &[&["context"], labels].concat())?;
-        registry.register(Box::new(gauge.clone())).map(|()| gauge)
-    };
+fn try_encode(reports: &[ContextReport], access: &str) -> prometheus::Result<String> {
+    let gauges = Gauges::new("etcd_health", "context", access)?;
+    let gauge = |name, labels, help| gauges.add(name, labels, help);
     let verdicts = gauge(
         "verdict",
         &["verdict"],
@@ -85,5 +117,5 @@ fn try_encode(reports: &[ContextReport]) -> prometheus::Result<String> {
             }
         }
     }
-    TextEncoder::new().encode_to_string(&registry.gather())
+    gauges.encode()
 }

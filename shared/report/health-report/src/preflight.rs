@@ -10,9 +10,10 @@ use diagnosis::preflight::{Forecast, Outcome, Unchecked};
 use diagnosis::report::Verdict;
 use diagnosis::rules::grouped;
 use planner::Remedy;
-use prometheus::{IntGaugeVec, Opts, Registry, TextEncoder};
 use recovery::fit;
 
+use crate::backup_metrics::{self, LastBackup};
+use crate::metrics::Gauges;
 use crate::table::table;
 use crate::text::{headed_line, verdict_style, write_dim, write_labelled, write_remedy_commands};
 use crate::{ReportOptions, render_upgrade};
@@ -117,11 +118,12 @@ pub fn render_preflight(forecast: &Forecast, next: Option<&str>, options: Report
             same[0].1.to_remedy(),
         );
     }
-    for line in forecast
-        .backup
-        .iter()
-        .flat_map(|it| backup_lines(it).into_iter().chain(log_line(it)))
-    {
+    for line in forecast.backup.iter().flat_map(|it| {
+        backup_lines(it)
+            .into_iter()
+            .chain(it.not_searched.clone())
+            .chain(log_line(it))
+    }) {
         out += &format!("\n{}", width.wrap(&line, 3).join("\n   "));
     }
     out.extend(forecast.backup.is_some().then_some('\n'));
@@ -170,7 +172,7 @@ fn backup_lines(report: &BackupReport) -> Vec<String> {
                 "No backup was found in {path:?} on {places}. Check the path, and the job that takes the backups."
             ),
             None => format!(
-                "No backup was found in the usual places on {places}. To name yours, add `--backups PATH`. To take one, run `kubectl etcd-replace snapshot`."
+                "No backup was found in the usual places on {places}. To name yours, add `--backups PATH`. To take one, run `kubectl etcd-replace snapshot`. To schedule them, see docs/guides/backups.md."
             ),
         }];
     };
@@ -191,11 +193,14 @@ fn backup_lines(report: &BackupReport) -> Vec<String> {
         Storage::OtherFileSystem => " It is on another file system than etcd's data.",
         Storage::Unknown => "",
     };
-    let age = human_age(backup.last_written.unwrap_or(backup.modified));
+    let age = human_age(backup.taken_at());
     let mut lines = vec![format!(
         "Newest backup file: {}: {age} old, {condition}.{storage}",
         backup.location
     )];
+    if backup.is_old(jiff::Timestamp::now()) {
+        lines.push("- Warning: it is more than a day old. Take one with `kubectl etcd-replace snapshot`, and check the job that takes them (docs/guides/backups.md).".to_owned());
+    }
     if backup.has_these_members == Some(false) {
         lines.push("- It lists none of this cluster's members.".to_owned());
     }
@@ -211,18 +216,38 @@ fn backup_lines(report: &BackupReport) -> Vec<String> {
 }
 
 /// Without a forecast, only the verdict is reported, so that monitoring learns that it is unknown.
-pub fn preflight_metrics(context: &str, forecast: Option<&Forecast>) -> String {
+pub fn preflight_metrics(context: &str, access: &str, forecast: Option<&Forecast>) -> String {
     // The library rejects only invalid metric and label names, and those are constants.
-    try_encode(context, forecast).unwrap_or_default()
+    try_encode(context, access, forecast).unwrap_or_default()
 }
 
-fn try_encode(context: &str, forecast: Option<&Forecast>) -> prometheus::Result<String> {
-    let registry = Registry::new();
-    let gauge = |name: &str, labels: &[&str], help: &str| {
-        let options = Opts::new(name, help).namespace("etcd_preflight");
-        let gauge = IntGaugeVec::new(options, &[&["context"], labels].concat())?;
-        registry.register(Box::new(gauge.clone())).map(|()| gauge)
-    };
+fn add_backup(gauges: &Gauges, context: &str, report: &BackupReport) -> prometheus::Result<()> {
+    if let Some(reaches) = report.log.as_ref().and_then(|it| it.reaches_backup) {
+        let help = "1 if a member's log has every write since the newest backup, 0 if not.";
+        let gauge = gauges.add("log_reaches_backup", &[], help)?;
+        gauge.with_label_values(&[context]).set(reaches.into());
+    }
+    let verified = report.newest.as_ref().filter(|it| {
+        it.condition == Condition::Sound && it.fit_outcome() <= fit::Outcome::NotChecked
+    });
+    let last = verified.map(|it| LastBackup {
+        time: it.taken_at(),
+        bytes: it.bytes,
+        revision: it.revision,
+    });
+    backup_metrics::add(gauges, context, last)
+}
+
+fn try_encode(
+    context: &str,
+    access: &str,
+    forecast: Option<&Forecast>,
+) -> prometheus::Result<String> {
+    let gauges = Gauges::new("etcd_preflight", "context", access)?;
+    let gauge = |name, labels, help| gauges.add(name, labels, help);
+    if let Some(report) = forecast.and_then(|it| it.backup.as_ref()) {
+        add_backup(&gauges, context, report)?;
+    }
     let checked = gauge(
         "check_timestamp_seconds",
         &[],
@@ -275,5 +300,5 @@ fn try_encode(context: &str, forecast: Option<&Forecast>) -> prometheus::Result<
             }
         }
     }
-    TextEncoder::new().encode_to_string(&registry.gather())
+    gauges.encode()
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 
 use std::fs;
-use std::io;
+use std::io::{self, Write as _};
 use std::path::Path;
 
 use flate2::{Compression, GzBuilder};
@@ -10,7 +10,7 @@ use tar::{Builder, EntryType, Header};
 /// A file for an archive.
 #[derive(Debug)]
 pub struct Entry {
-    /// Its name, without a folder.
+    /// Its path in the archive.
     pub name: String,
     /// Its content.
     pub content: Vec<u8>,
@@ -18,20 +18,28 @@ pub struct Entry {
     pub executable: bool,
 }
 
-/// Writes a `.tar.gz` whose bytes depend on nothing but the entries: no times, owners or order of
-/// this machine. krew takes regular files only, and installs a program without its mode bits as
-/// one that cannot be run.
+/// Writes a `.tar.gz` whose bytes depend on nothing but the entries.
 ///
 /// # Errors
 /// The file cannot be written.
-pub fn write(path: &Path, mut entries: Vec<Entry>) -> io::Result<()> {
-    entries.sort_by(|a, b| a.name.cmp(&b.name));
+pub fn write(path: &Path, entries: Vec<Entry>) -> io::Result<()> {
+    fs::write(path, gzip(&tar(entries)?)?)
+}
 
-    let gzip = GzBuilder::new()
+pub fn gzip(bytes: &[u8]) -> io::Result<Vec<u8>> {
+    let mut gzip = GzBuilder::new()
         .mtime(0)
         .operating_system(255)
         .write(Vec::new(), Compression::default());
-    let mut tar = Builder::new(gzip);
+    gzip.write_all(bytes)?;
+    gzip.finish()
+}
+
+/// Stores no times, owners or order of this machine. krew takes regular files only, and installs a
+/// program without its mode bits as one that cannot be run.
+pub fn tar(mut entries: Vec<Entry>) -> io::Result<Vec<u8>> {
+    entries.sort_by(|a, b| a.name.cmp(&b.name));
+    let mut tar = Builder::new(Vec::new());
     for entry in &entries {
         let mut header = Header::new_ustar();
         header.set_entry_type(EntryType::Regular);
@@ -42,7 +50,7 @@ pub fn write(path: &Path, mut entries: Vec<Entry>) -> io::Result<()> {
         header.set_mtime(0);
         tar.append_data(&mut header, &entry.name, entry.content.as_slice())?;
     }
-    fs::write(path, tar.into_inner()?.finish()?)
+    tar.into_inner()
 }
 
 #[cfg(test)]

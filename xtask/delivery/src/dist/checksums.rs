@@ -8,8 +8,12 @@ use sha2::{Digest as _, Sha256};
 
 /// A file's SHA-256 in hex.
 pub fn sha256(path: &Path) -> io::Result<String> {
-    let digest = Sha256::digest(fs::read(path)?);
-    Ok(digest.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(sha256_of(&fs::read(path)?))
+}
+
+pub fn sha256_of(bytes: &[u8]) -> String {
+    let digest = Sha256::digest(bytes);
+    digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// Writes `SHA256SUMS` for these files beside them, as `sha256sum --check` reads it.

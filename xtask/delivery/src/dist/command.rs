@@ -12,7 +12,7 @@ use super::archive::{self, Entry};
 use super::manifest::{REPOSITORY, archive_name};
 use super::package::{self, Package};
 use super::platform::Platform;
-use super::{build, check, checksums, index, manifest, notices, sbom};
+use super::{build, check, checksums, image, index, manifest, notices, sbom};
 
 /// `cargo xtask dist`
 #[derive(Args, Debug)]
@@ -38,7 +38,7 @@ pub struct Dist {
 }
 
 /// The version with krew's `v`.
-const VERSION: &str = concat!("v", env!("CARGO_PKG_VERSION"));
+pub(super) const VERSION: &str = concat!("v", env!("CARGO_PKG_VERSION"));
 
 impl Dist {
     /// Builds, packs, and describes what was packed.
@@ -57,11 +57,13 @@ impl Dist {
                 None => build::build(&root, &target, "dist", &root.join("target/dist-build"))?,
             };
             check::binaries(&programs, &platform, printer)?;
-            let archives = pack(&root, &programs, &platform, &out, |package| {
-                notices::collect(&root, package, &target)
-            })?;
+            if platform.os == "linux" && !image::can_hold(&programs) {
+                printer
+                    .warning("no container image is written, because the plugins are not static");
+            }
+            let archives = pack_release(&root, &programs, &target, &out)?;
             if self.twice {
-                same_again(&root, &target, &platform, &archives, printer)?;
+                same_again(&root, &target, &archives, printer)?;
             }
             sbom::write(&root, &target, &out, VERSION)?;
         }
@@ -101,7 +103,24 @@ pub(crate) fn unusable(path: &Path, error: std::io::Error) -> ShownError {
     ShownError::failed(format!("\"{}\" cannot be read or written", path.display())).caused_by(error)
 }
 
-/// One archive per program: the program, the completion helper, the licence, its notices and its manual page.
+/// The archives with their notices and, if the plugins are static, the image.
+fn pack_release(
+    root: &Path,
+    programs: &Path,
+    target: &str,
+    out: &Path,
+) -> Result<Vec<PathBuf>, ShownError> {
+    let platform = Platform::of(target)?;
+    let notices = |package: &Package| notices::collect(root, package, target);
+    let mut archives = pack(root, programs, &platform, out, notices)?;
+    if image::can_hold(programs) {
+        archives.push(image::write(programs, &platform, out, notices)?);
+    }
+    Ok(archives)
+}
+
+/// One archive per program: the program, the completion helper, the licence, its notices, its manual page and
+/// the files of its `deploy` directory.
 fn pack(
     root: &Path,
     programs: &Path,
@@ -146,6 +165,14 @@ fn entries(
             executable: false,
         },
     ];
+    let deploy = fs::read_dir(root.join("plugins").join(package.krate).join("deploy"));
+    for file in deploy.into_iter().flatten().flatten() {
+        entries.push(Entry {
+            content: read(file.path())?,
+            name: file.file_name().to_string_lossy().into_owned(),
+            executable: false,
+        });
+    }
     // Windows has no shell for it; `completion install` copies the program there.
     if platform.os != "windows" {
         let (name, text) = package.helper();
@@ -162,7 +189,6 @@ fn entries(
 fn same_again(
     root: &Path,
     target: &str,
-    platform: &Platform,
     archives: &[PathBuf],
     printer: Printer,
 ) -> Result<(), ShownError> {
@@ -171,9 +197,7 @@ fn same_again(
         fs::remove_dir_all(&elsewhere).map_err(|error| unusable(&elsewhere, error))?;
     }
     let programs = build::build(root, target, "dist", &elsewhere.join("build"))?;
-    for again in pack(root, &programs, platform, &elsewhere, |package| {
-        notices::collect(root, package, target)
-    })? {
+    for again in pack_release(root, &programs, target, &elsewhere)? {
         let name = again.file_name().unwrap_or_default();
         let first = archives
             .iter()

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
 
 //! `cargo xtask dist`: what a release consists of, made the same way by hand and by the release
-//! workflow. build → archive → (checksums, SBOM, krew manifests, krew index).
+//! workflow. build → archives and image → (checksums, SBOM, krew manifests, krew index).
 
 mod archive;
 mod build;
 mod check;
 mod checksums;
 mod command;
+pub mod image;
 mod index;
 pub mod krew;
 mod manifest;

@@ -40,6 +40,7 @@ pub async fn check_newest(
     let mut report = BackupReport {
         path: path.map(str::to_owned),
         searched_nodes: nodes.count(),
+        not_searched: super::unreadable_note().filter(|_| path.is_none()),
         newest: None,
         log: None,
     };
@@ -51,10 +52,16 @@ pub async fn check_newest(
         })
     };
     for file in files.iter().filter(|it| !is_live(it)).take(MAX_FILES) {
+        let name = file.rotated_name().filter(|_| path != Some(&file.path));
+        // It would hide that no confirmed backup has been saved since.
+        if name.is_some_and(|it| it.history.is_none()) {
+            continue;
+        }
+        // This machine keeps the snapshots of every cluster in one directory, and a timer can serve any cluster.
+        let may_be_foreign = path.is_none() && (file.node.is_none() || name.is_some());
         let candidate = match read_database_state(|offset, limit| file.read(offset, limit)).await {
-            // This machine keeps the snapshots of every cluster in one directory.
             Some(DatabaseState::Readable { members, .. })
-                if path.is_none() && file.node.is_none() && !is_of(observation, &members) =>
+                if may_be_foreign && !is_of(observation, &members) =>
             {
                 continue;
             }

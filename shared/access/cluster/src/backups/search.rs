@@ -13,6 +13,8 @@ use futures_util::future::join_all;
 use jiff::Timestamp;
 use machine::Machine;
 
+use super::RotatedName;
+use super::directories::{self, SCHEDULED};
 use crate::access::Settings;
 
 /// The directories in which RKE1, RKE2, k3s and OpenShift keep snapshots.
@@ -32,8 +34,8 @@ const DATED_DIRECTORIES: [(&str, &str, &str); 2] = [
 const KUBEADM_DB: &str = "etcd/member/snap/db";
 
 /// Partial copies, salvage reviews, and what backup jobs keep beside their results.
-const OTHER_SUFFIXES: [&str; 9] = [
-    ".part", ".txt", ".sig", ".sha512", ".log", ".sha256", ".md5", ".json", ".sh",
+const OTHER_SUFFIXES: [&str; 10] = [
+    ".part", ".lock", ".txt", ".sig", ".sha512", ".log", ".sha256", ".md5", ".json", ".sh",
 ];
 /// The limits of the search below a path that the user has named.
 const LEVELS: usize = 3;
@@ -45,9 +47,15 @@ pub struct Backup {
     pub path: String,
     pub bytes: u64,
     pub modified: Timestamp,
+    /// Whether `--keep` wrote it, and no later file of its history. Backups of a wiped cluster must not hide it.
+    pub ends_history: bool,
 }
 
 impl Backup {
+    pub(super) fn rotated_name(&self) -> Option<RotatedName> {
+        RotatedName::parse(self.path.rsplit('/').next()?)
+    }
+
     pub fn is_kubeadm_copy(&self) -> bool {
         self.node.is_some()
             && self.path.contains("/kubeadm-backup-etcd-")
@@ -70,19 +78,17 @@ impl Backup {
     }
 }
 
-/// Searches the `local` directory, and the usual and the `configured` ones of each node. The newest comes first.
+/// Searches the `local` directory, those of scheduled backups, and the usual and the `configured` ones of each
+/// node. The newest comes first.
 pub async fn in_usual_places(
     settings: &Settings,
     local: &Path,
     configured: &[&str],
 ) -> Vec<Backup> {
-    let mut backups = files_below(
-        &LocalDisk,
-        None,
-        vec![local.to_string_lossy().into_owned()],
-        1,
-    )
-    .await;
+    let mut roots = BTreeSet::from_iter(directories::remembered());
+    roots.insert(local.to_string_lossy().into_owned());
+    roots.extend(scheduled_directories(&LocalDisk).await);
+    let mut backups = files_below(&LocalDisk, None, Vec::from_iter(roots), 1).await;
     for node in settings.nodes.all() {
         let Ok(machine) = node.machine else { continue };
         let mut roots = BTreeSet::from(SNAPSHOT_DIRECTORIES.map(str::to_owned));
@@ -91,6 +97,9 @@ pub async fn in_usual_places(
                 .iter()
                 .map(|it| it.trim_end_matches('/').to_owned()),
         );
+        roots.extend(scheduled_directories(&&*machine).await);
+        let list = machine.read_text(&directories::list_of_root()).await;
+        roots.extend(directories::parse_directories(&list.unwrap_or_default()));
         // RKE2 and k3s may have another `data-dir`.
         let data_dir = node.installation.map_or_default(|it| it.config.data_dir());
         roots.extend(
@@ -107,9 +116,18 @@ pub async fn in_usual_places(
                     .map(|it| format!("{parent}/{it}/{file}")),
             );
         }
-        backups.extend(files_below(&&*machine, Some(&machine), Vec::from_iter(roots), 1).await);
+        let found = files_below(&&*machine, Some(&machine), Vec::from_iter(roots), 1).await;
+        if machine.is_local() {
+            backups.retain(|it| it.node.is_some() || found.iter().all(|same| same.path != it.path));
+        }
+        backups.extend(found);
     }
     newest_first(backups, None)
+}
+
+async fn scheduled_directories(disk: &impl Disk) -> impl Iterator<Item = String> {
+    let names = disk.names(SCHEDULED).await.unwrap_or_default();
+    names.into_iter().map(|it| format!("{SCHEDULED}/{it}"))
 }
 
 /// Searches a file or directory on this machine and, if its path is absolute, on each node.
@@ -134,7 +152,22 @@ fn newest_first(mut backups: Vec<Backup>, named: Option<&str>) -> Vec<Backup> {
             || OTHER_SUFFIXES.iter().any(|end| it.path.ends_with(end));
         !it.path.contains(controls_terminal) && (!is_other || named == Some(&it.path))
     });
+    // A copy may have a later time than the original, so the time in the name counts.
+    for backup in &mut backups {
+        if let Some(name) = backup.rotated_name() {
+            backup.modified = name.time;
+        }
+    }
     backups.sort_by_key(|it| std::cmp::Reverse(it.modified));
+    let mut histories = BTreeSet::new();
+    for backup in &mut backups {
+        if let Some(name) = backup.rotated_name().filter(|it| it.history.is_some()) {
+            let node = backup.node.as_ref().map(|it| it.name().to_owned());
+            let directory = Path::new(&backup.path).parent().map(Path::to_owned);
+            backup.ends_history =
+                histories.insert((node, directory, name.job, name.cluster, name.history));
+        }
+    }
     backups
 }
 
@@ -158,6 +191,7 @@ async fn files_below(
                         path: path.clone(),
                         bytes,
                         modified: modified.try_into().unwrap_or_default(),
+                        ends_history: false,
                     }),
                     Ok(Stat::Directory) if level < levels && children.len() < MAX_ENTRIES => {
                         // Names with a date sort from the oldest to the newest, and the limit should cut the oldest.

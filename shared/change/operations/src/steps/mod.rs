@@ -27,7 +27,7 @@ pub(crate) use retire::{
     RemoveMembers, SetAside, Stop, clear_removal, disarm_stale_alarms, remove_member,
     request_removal,
 };
-pub(crate) use snapshot::{Snapshot, save_snapshot};
+pub(crate) use snapshot::{Snapshot, save_and_verify, save_snapshot};
 pub(crate) use snapshot_space::check_space;
 
 /// How long a member may take to become healthy again, for example after an election.

@@ -12,6 +12,7 @@ use base::error::ShownError;
 use base::plugin::Plugin;
 use base::shell::quote;
 use cli::system::{create_private_dir, create_private_file, sync_dir};
+use cluster::backups::Job;
 use diagnosis::view::MemberView;
 use engine::journal::Event;
 use engine::{Context, Failure, Kind, Step, StepId, StepText, refuse};
@@ -24,6 +25,7 @@ use tokio::sync::mpsc;
 use super::ClusterOperation;
 use super::node_snapshot::{NodeEtcdctl, size_to_compress};
 use super::snapshot_space::{MB, check_space};
+use crate::rotation::{Rotation, doubt};
 
 /// How long a member may take to send the next part of the stream.
 const PART_DEADLINE: Duration = Duration::from_secs(120);
@@ -116,12 +118,21 @@ impl<O: ClusterOperation> Step<O> for Snapshot {
             );
             return StepText::new(effect, []);
         }
+        let place = match context.options.keep {
+            Some(_) => context.options.snapshot_dir(),
+            None => path.clone(),
+        };
         let mut effect = format!(
             "Save a snapshot of {} to \"{}\" (about {} MB), and verify its checksum and every page.",
             source.label(),
-            path.display(),
+            place.display(),
             (source.database_bytes() / MB).max(1)
         );
+        if let Some(keep) = context.options.keep {
+            effect += &format!(
+                " Then delete all but the newest {keep} that `defrag --keep` has saved there for this cluster."
+            );
+        }
         if let Some(rate) = context.cluster.settings().nodes.download_rate() {
             let time = indicatif::HumanDuration(Duration::from_secs(
                 (source.database_bytes() as f64 / rate) as u64,
@@ -143,11 +154,14 @@ impl<O: ClusterOperation> Step<O> for Snapshot {
             operation.before_snapshot().await?;
             return self.save_on_node(context, source, directory).await;
         }
-        let (path, directory) = (self.path(context), context.options.snapshot_dir());
+        let (mut path, directory) = (self.path(context), context.options.snapshot_dir());
         create_private_dir(&directory).map_err(|error| unwritable_refusal(&directory, &error))?;
         // The name depends only on the run, so a resumed run removes the file that a killed process left.
         let partial = directory.join(format!("etcd-{}.db.part", context.lock_holder.run));
         let _ = fs::remove_file(&partial);
+        let cluster = context.observation.cluster_id.unwrap_or_default();
+        let open = |keep| Rotation::open(&directory, Job::Defrag, cluster, keep);
+        let rotation = context.options.keep.map(open).transpose()?;
         if let Err(mut failure) = check_space(&directory, source.database_bytes()) {
             // A full disk here must not keep a cluster from accepting writes, if other members have the data.
             let is_optional = context.run().operation == Kind::Defrag
@@ -169,7 +183,24 @@ impl<O: ClusterOperation> Step<O> for Snapshot {
 
         let client = context.cluster.client(source.endpoint()).await;
         let client = client.map_err(|error| transfer_refusal(&from, &error.into()))?;
-        let saved = save_snapshot(context, &client, &from, &partial, &path).await?;
+        let saved = if let Some(rotation) = rotation {
+            // Old files go now, because a run that fails at a later step must not add a file each time.
+            let saved = save_and_verify(context, &client, &from, &rotation.partial).await?;
+            let is_confirmed = doubt(&candidate.view, source).is_none();
+            let added = rotation
+                .add(saved.revision().unwrap_or(0), is_confirmed)
+                .await?;
+            for warning in &added.warnings {
+                context.warn(warning);
+            }
+            for deleted in &added.deleted {
+                context.note(&format!("deleted {}", deleted.display()));
+            }
+            path = added.path;
+            saved
+        } else {
+            save_snapshot(context, &client, &from, &partial, &path).await?
+        };
         Ok(context.write_event(Event::Snapshot {
             path: path.display().to_string(),
             sha256: saved.sum.trailer.computed_sha256,
@@ -186,14 +217,41 @@ pub struct SavedSnapshot {
     pub check_time: Duration,
 }
 
-/// Streams the snapshot of the member `from` to `partial`, and renames that to `path` once its
-/// checksum and pages are verified. A damaged snapshot stays at `partial`, so that it can be examined.
+impl SavedSnapshot {
+    pub fn revision(&self) -> Option<i64> {
+        Some(
+            self.report
+                .state
+                .as_ref()?
+                .content
+                .as_ref()?
+                .current_revision,
+        )
+    }
+}
+
+/// Like [`save_and_verify`], and then renames `partial` to `path`.
 pub async fn save_snapshot(
     context: &Context,
     client: &EtcdClient,
     from: &str,
     partial: &Path,
     path: &Path,
+) -> Result<SavedSnapshot, Failure> {
+    let saved = save_and_verify(context, client, from, partial).await?;
+    fs::rename(partial, path)
+        .and_then(|()| sync_dir(path.parent().unwrap_or(path)))
+        .map_err(|error| unwritable_refusal(path, &error))?;
+    Ok(saved)
+}
+
+/// Streams the snapshot of the member `from` to `partial`, and verifies its checksum and pages. A damaged
+/// snapshot stays there, so that it can be examined.
+pub async fn save_and_verify(
+    context: &Context,
+    client: &EtcdClient,
+    from: &str,
+    partial: &Path,
 ) -> Result<SavedSnapshot, Failure> {
     let downloaded = download(context, client, partial).await;
     let sum = downloaded.map_err(|failure| {
@@ -214,9 +272,6 @@ pub async fn save_snapshot(
     if !sum.trailer.matches() || !matches!(report.verdict, Verdict::Sound | Verdict::Warning) {
         return refuse(damaged_refusal(from, partial, &report));
     }
-    fs::rename(partial, path)
-        .and_then(|()| sync_dir(path.parent().unwrap_or(path)))
-        .map_err(|error| unwritable_refusal(path, &error))?;
     Ok(SavedSnapshot {
         sum,
         report,

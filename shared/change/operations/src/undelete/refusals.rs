@@ -20,8 +20,8 @@ use super::source::Origin;
 use super::{OlderValues, Request, Undeletion};
 
 const MAX_OFFERS: usize = 3;
-/// A large backup takes seconds to read.
-pub(super) const MAX_OPENED_BACKUPS: usize = 10;
+/// A large backup takes seconds to read. This many cover what the shipped schedule keeps.
+pub(super) const MAX_OPENED_BACKUPS: usize = 30;
 
 /// Returns the end of the sentence that names a provider, and the remedy. `given` is `--encryption-config`.
 fn decryption_advice(problem: Undecryptable, given: Option<&Path>) -> (String, &'static str) {
@@ -120,6 +120,7 @@ impl Undeletion {
         remedy.extend(self.source_notes());
 
         let (offers, unopened) = self.files_with(files, selection, missing).await;
+        remedy.extend(cluster::backups::unreadable_note());
         if unopened > 0 {
             remedy.push(format!("The search left out {}, as unreadable or older than the newest {MAX_OPENED_BACKUPS}.", pluralize(unopened as u64, "backup")));
         }

@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Reads the raft state of a database on another machine. It fetches only a few pages.
+//! Reads the raft state or one record of a database, which may be on another machine. It fetches only a few pages.
 
 use super::{Alarm, AlarmKind};
 use super::{Member, SmallBucket};
-use crate::layout::{BranchElement, BucketHeader, PageHeader, PageKind, leaf_page};
+use crate::layout::{BranchElement, BucketHeader, PageHeader, PageKind, Revision, leaf_page};
 use crate::meta_pages::read_metas;
 
 /// The size of the first read, which covers both meta pages even at the largest page size.
 const HEAD_BYTES: u64 = 65 << 10;
 /// The most pages read from one tree, so that the walk of a damaged tree ends. A member list needs far fewer.
 const MAX_PAGES: u64 = 32;
+/// The same for the way to one record. A leaf can hold several values of the largest size.
+const MAX_PAGES_TO_RECORD: u64 = 2048;
 
 #[derive(Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum DatabaseState {
@@ -80,6 +82,45 @@ where
     })
 }
 
+/// Returns the last record at or before `last`, with its value. `None` also if a page is unreadable.
+pub async fn read_last_record<F>(
+    read: impl Fn(u64, u64) -> F,
+    last: Revision,
+) -> Option<(Revision, Vec<u8>)>
+where
+    F: Future<Output = Option<Vec<u8>>>,
+{
+    let metas = read_metas(&read(0, HEAD_BYTES).await?.as_slice());
+    let meta = metas.into_iter().flatten().max_by_key(|meta| meta.txid)?;
+    let pages = Pages {
+        read,
+        page_bytes: meta.page_size.into(),
+    };
+    let last = last.to_bytes();
+    let last_in = |page: &[u8]| {
+        let earlier = leaf_page(page)?.take_while(|(key, ..)| **key <= *last);
+        let (key, value, _) = earlier.last()?;
+        Some((Revision::parse(key)?, value.to_vec()))
+    };
+    let bucket = pages.tree(meta.root.root).await?.remove(&b"key"[..])?;
+    let mut id = BucketHeader::parse(&bucket)?.root;
+    if id == 0 {
+        return last_in(bucket.get(BucketHeader::BYTES..)?);
+    }
+    let mut pages_left = MAX_PAGES_TO_RECORD;
+    loop {
+        let (header, page) = pages.page(id, &mut pages_left).await?;
+        if header.kind() != PageKind::Branch {
+            return last_in(&page);
+        }
+        // Each element has the first key of its child.
+        let mut children = (0..header.count).filter_map(|it| BranchElement::parse(&page, it));
+        id = children
+            .rfind(|it| it.key(&page).is_some_and(|key| *key <= *last))?
+            .child;
+    }
+}
+
 struct Pages<R> {
     read: R,
     page_bytes: u64,
@@ -98,18 +139,24 @@ impl<R: Fn(u64, u64) -> F, F: Future<Output = Option<Vec<u8>>>> Pages<R> {
         }
     }
 
+    /// Reads a page with its overflow pages, unless they exceed `pages_left`.
+    async fn page(&self, id: u64, pages_left: &mut u64) -> Option<(PageHeader, Vec<u8>)> {
+        let offset = id.checked_mul(self.page_bytes)?;
+        let mut page = (self.read)(offset, self.page_bytes).await?;
+        let header = PageHeader::parse(&page).filter(|header| header.id == id)?;
+        let page_count = u64::from(header.overflow) + 1;
+        *pages_left = pages_left.checked_sub(page_count)?;
+        if page_count > 1 {
+            page = (self.read)(offset, page_count * self.page_bytes).await?;
+        }
+        Some((header, page))
+    }
+
     async fn tree(&self, root: u64) -> Option<SmallBucket> {
         let (mut records, mut pending) = (SmallBucket::new(), vec![root]);
         let mut pages_left = MAX_PAGES;
         while let Some(id) = pending.pop() {
-            let offset = id.checked_mul(self.page_bytes)?;
-            let mut page = (self.read)(offset, self.page_bytes).await?;
-            let header = PageHeader::parse(&page).filter(|header| header.id == id)?;
-            let page_count = u64::from(header.overflow) + 1;
-            pages_left = pages_left.checked_sub(page_count)?;
-            if page_count > 1 {
-                page = (self.read)(offset, page_count * self.page_bytes).await?;
-            }
+            let (header, page) = self.page(id, &mut pages_left).await?;
             if header.kind() == PageKind::Branch {
                 for index in 0..header.count {
                     pending.push(BranchElement::parse(&page, index)?.child);

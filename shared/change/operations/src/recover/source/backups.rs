@@ -22,7 +22,7 @@ use crate::member_files::workspace::Host;
 use crate::member_files::workspace::Workspace;
 use crate::recover::Recovery;
 
-/// Each check downloads a file, so the search ends at whichever of these limits it reaches first.
+/// Each check downloads a file, so after either limit only the last backup of each history is checked.
 const MAX_USABLE_BACKUPS: usize = 3;
 const MAX_CHECKS: usize = 20;
 
@@ -88,6 +88,7 @@ impl Recovery {
     /// Checks the newest backups, lists them in `refusal`, and advises the highest revision.
     async fn offer_backups(&self, refusal: &mut Refusal) {
         let backups = self.find_backups().await;
+        refusal.steps.extend(backups::unreadable_note());
         if backups.is_empty() && !refusal.choices.is_empty() {
             return;
         }
@@ -146,7 +147,11 @@ impl Recovery {
         let (mut lines, mut usable_count) = (Vec::new(), 0);
         let mut best: Option<(&Backup, i64)> = None;
         let (mut newest, mut newer_unread) = (None, None);
-        for backup in backups.iter().take(MAX_CHECKS) {
+        for backup in backups {
+            let has_enough = usable_count >= MAX_USABLE_BACKUPS || lines.len() >= MAX_CHECKS;
+            if has_enough && !backup.ends_history {
+                continue;
+            }
             let _ = fs::remove_file(&current_copy);
             let checked = self.verify_and_read_revision(backup, &current_copy).await;
             let state = match &checked {
@@ -171,9 +176,6 @@ impl Recovery {
                 best = Some((backup, revision));
             }
             usable_count += 1;
-            if usable_count == MAX_USABLE_BACKUPS {
-                break;
-            }
         }
         let _ = fs::remove_file(&current_copy);
         if backups.len() > lines.len() {
