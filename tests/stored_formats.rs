@@ -212,7 +212,7 @@ fn the_journal_of_a_resumed_stop_is_read() {
     parse_whole::<planner::Task>(r#"{"operation":"stop","member":"n3"}"#);
 }
 
-/// First written by commit COMMIT. A job prunes only the names that it can read.
+/// First written by commit 6bf69943. A job prunes only the names that it can read.
 #[test]
 fn the_names_and_the_directories_of_scheduled_backups_are_read() {
     use cluster::backups::{History, Job, RotatedName, parse_directories};

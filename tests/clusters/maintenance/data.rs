@@ -37,15 +37,11 @@ impl Data<'_> {
     /// Leaves over 100 MB of free pages in each database.
     pub fn fragment(&self) {
         assert!((0..106).all(|_| self.put(0)));
-        let written: Value = self.etcdctl(&["put", "x", "x", "-wjson"]).parse().unwrap();
-        self.etcdctl(&[
-            "compact",
-            "--physical",
-            &written["header"]["revision"].to_string(),
-        ]);
-        // A member frees the pages at a later commit.
+        // A member frees the pages at a commit after the compaction.
         eventually("free pages", || {
-            self.etcdctl(&["put", "x", "x"]);
+            let written: Value = self.etcdctl(&["put", "x", "x", "-wjson"]).parse().unwrap();
+            let revision = written["header"]["revision"].to_string();
+            (self.0)().args(["compact", &revision]).attempt()?;
             let in_use = self.largest("dbSizeInUse");
             lab::require(in_use < 20, format!("{in_use} MB"))
         });

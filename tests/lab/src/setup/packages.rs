@@ -45,6 +45,7 @@ const TOOLS: &[Tool] = &[
     tool("losetup", &["mount"]),
     tool("mount", &["mount"]),
     tool("mkfs.ext4", &["e2fsprogs"]),
+    tool("rsync", &["rsync"]),
     tool("socat", &["socat"]),
     tool("sudo", &["sudo"]),
     tool("xz", &["xz-utils"]),

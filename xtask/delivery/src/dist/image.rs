@@ -161,7 +161,11 @@ mod tests {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     #[test]
     fn a_dynamic_program_is_recognised() {
-        assert_eq!(needs_loader(&fs::read("/bin/sh").unwrap()), Some(true));
+        let mut elf = fs::read("/bin/sh").unwrap();
+        assert_eq!(needs_loader(&elf), Some(true));
+        // This leaves only the first program header, which describes the headers themselves.
+        elf[56] = 1;
+        assert_eq!(needs_loader(&elf), Some(false));
         assert_eq!(needs_loader(b"#!/bin/sh"), None);
     }
 
