@@ -2,6 +2,7 @@
 
 //! The flags of every command that looks at a member or changes one.
 
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -80,6 +81,11 @@ pub fn existing_file(text: &str) -> std::io::Result<PathBuf> {
         true => std::path::absolute(text),
         false => Err(std::io::Error::other("it is not a regular file")),
     }
+}
+
+pub fn parse_keep(text: &str) -> Result<NonZeroUsize, &'static str> {
+    text.parse()
+        .or(Err("it must be a whole number of at least 1"))
 }
 
 /// The flags that decide how far a command goes.

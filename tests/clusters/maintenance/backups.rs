@@ -40,7 +40,7 @@ fn etcdutl() -> String {
 }
 
 /// Leaves no member with a database or a log that can be used.
-fn ruin(member: &Path) {
+pub fn ruin(member: &Path) {
     fs::write(member.join("snap/db"), [0xff; 65536]).unwrap();
     fs::remove_dir_all(member.join("wal")).unwrap();
 }

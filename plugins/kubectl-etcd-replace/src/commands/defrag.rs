@@ -10,7 +10,7 @@ use engine::command;
 use operations::defrag::Defrag;
 use planner::RefusalId;
 
-use crate::args::{ModeArgs, RunArgs, open_with_spinner};
+use crate::args::{ModeArgs, RunArgs, open_with_spinner, parse_keep};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -39,7 +39,7 @@ pub struct DefragArgs {
     #[arg(long, value_name = "SIZE", value_parser = parse_quota, conflicts_with = "name")]
     pub quota: Option<u64>,
     /// Delete all but the last N snapshots that runs with this flag have saved of this cluster
-    #[arg(long, value_name = "N", conflicts_with_all = ["quota", "snapshot_on_node"])]
+    #[arg(long, value_name = "N", value_parser = parse_keep, conflicts_with_all = ["quota", "snapshot_on_node"])]
     pub keep: Option<NonZeroUsize>,
     #[command(flatten)]
     pub mode: ModeArgs,

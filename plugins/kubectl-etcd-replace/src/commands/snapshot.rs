@@ -12,7 +12,7 @@ use cluster::access::args::AccessArgs;
 use engine::interrupt::cancel_on_interrupt;
 use operations::backup;
 
-use crate::args::RunArgs;
+use crate::args::{RunArgs, parse_keep};
 use crate::exit;
 use crate::metrics_file::MetricsFile;
 use crate::show::{self, Format};
@@ -34,7 +34,7 @@ pub struct SnapshotArgs {
     /// The new file, or with --keep a directory (default: kubectl-etcd/snapshots in the XDG state directory)
     pub path: Option<PathBuf>,
     /// After the verification, delete all but the last N backups that runs with this flag have saved of this cluster
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", value_parser = parse_keep)]
     pub keep: Option<NonZeroUsize>,
     /// Record the last successful backup in this file, for node_exporter's textfile collector
     #[arg(long, value_name = "FILE", requires = "keep")]

@@ -13,6 +13,7 @@ use lab::{Lab, LabSpec, PATIENCE, User, eventually, health_binary, require, with
 
 use super::files::{from_guide, named, shipped};
 use crate::maintenance::advice::printed;
+use crate::maintenance::backups::ruin;
 use crate::maintenance::data::Data;
 
 #[test]
@@ -113,7 +114,13 @@ fn the_manifest_backs_up_and_defragments_on_kubeadm() {
 
     for node in lab.nodes() {
         node.stop_etcd().unwrap();
-        std::fs::remove_dir_all(node.data_dir().join("member")).unwrap();
+        ruin(&node.data_dir().join("member"));
+    }
+    for node in lab.nodes() {
+        // The lab stops a member by moving its manifest. With the manifest back, it keeps crashing.
+        let [stopped, live] = ["lab-stopped", "manifests"]
+            .map(|it| node.host_path(&format!("/etc/kubernetes/{it}/etcd.yaml")));
+        std::fs::rename(stopped, live).unwrap();
     }
     let text = user.expect_replace(
         "recover --yes",
@@ -122,4 +129,15 @@ fn the_manifest_backs_up_and_defragments_on_kubeadm() {
     );
     user.expect(&printed(&text, "recover").unwrap(), 0, &["3 members"]);
     kubectl("get secret kept");
+
+    let holder = lab.nodes().iter().find(|node| {
+        seen.iter()
+            .any(|it| it.starts_with(node.host_path("/var/lib")))
+    });
+    user.expect(
+        &from_guide("rsync").replace("cp1", &holder.unwrap().name),
+        0,
+        &[],
+    );
+    assert_eq!(named(&user.file("backups/cronjob"), "backup-").len(), 1);
 }

@@ -75,8 +75,6 @@ fn the_timer_backs_up_and_defragments_and_recover_finds_its_backups() {
     assert!(first.iter().all(|it| !it.exists()) && repair.exists());
     let metrics = shell("cat /var/lib/prometheus/node-exporter/etcd-backup-prod.prom");
     assert_contains(&metrics, "etcd_backup_revision{name=\"etcd-backup-prod\"} ");
-    user.expect(&from_guide("rsync").replace("cp1", "n1"), 0, &[]);
-    assert_eq!(named(&user.file("backups/prod"), "-h1.db").len(), 4);
     let preflight = user.run(&user.health("preflight n2")).stdout;
     assert_contains(&preflight, "/var/backups/etcd/prod/backup-");
 
