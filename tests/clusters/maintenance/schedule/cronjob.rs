@@ -122,8 +122,9 @@ fn the_manifest_backs_up_and_defragments_on_kubeadm() {
             .map(|it| node.host_path(&format!("/etc/kubernetes/{it}/etcd.yaml")));
         std::fs::rename(stopped, live).unwrap();
     }
+    user.expect_replace("recover --yes", 3, &["Only one node was searched"]);
     let text = user.expect_replace(
-        "recover --yes",
+        "recover --yes --ssh ubuntu@n2 --ssh ubuntu@n3",
         3,
         &["The best is /var/backups/etcd/cronjob/"],
     );

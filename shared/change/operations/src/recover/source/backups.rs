@@ -93,15 +93,9 @@ impl Recovery {
             return;
         }
         let checked = self.check_newest(&backups).await;
-        let searched_only_locally = self
-            .context
-            .cluster
-            .settings()
-            .nodes
-            .all()
-            .iter()
-            .all(|it| it.machine.is_err());
-        let heading = match (checked.lines.is_empty(), searched_only_locally) {
+        let nodes = self.context.cluster.settings().nodes.all();
+        let searched_nodes = nodes.iter().filter(|it| it.machine.is_ok()).count();
+        let heading = match (checked.lines.is_empty(), searched_nodes == 0) {
             (true, true) => {
                 "The snapshot directory has no backup. To search the nodes too, use `--ssh`."
             }
@@ -111,7 +105,14 @@ impl Recovery {
             }
             (false, false) => "These backups were found:",
         };
-        let lines = [vec![heading.to_owned()], checked.lines].concat();
+        let mut lines = [vec![heading.to_owned()], checked.lines].concat();
+        // Once all data is gone, nothing on kubeadm's first node names the others.
+        if searched_nodes == 1 {
+            lines.push(
+                "Only one node was searched. If the cluster has more, name each with `--ssh`."
+                    .to_owned(),
+            );
+        }
         refusal.steps.push(lines.join("\n     "));
         let source_revision = self
             .evidence()
