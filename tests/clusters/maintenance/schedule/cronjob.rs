@@ -133,7 +133,7 @@ fn the_manifest_backs_up_and_defragments_on_kubeadm() {
 
     let holder = lab.nodes().iter().find(|node| {
         seen.iter()
-            .any(|it| it.starts_with(node.host_path("/var/lib")))
+            .any(|it| it.starts_with(node.host_path("/var/lib/backups")))
     });
     user.expect(
         &from_guide("rsync").replace("cp1", &holder.unwrap().name),
