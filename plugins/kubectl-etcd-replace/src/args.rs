@@ -2,6 +2,7 @@
 
 //! The flags of every command that looks at a member or changes one.
 
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -82,6 +83,11 @@ pub fn existing_file(text: &str) -> std::io::Result<PathBuf> {
     }
 }
 
+pub fn parse_keep(text: &str) -> Result<NonZeroUsize, &'static str> {
+    text.parse()
+        .or(Err("it must be a whole number of at least 1"))
+}
+
 /// The flags that decide how far a command goes.
 #[derive(Args, Clone, Debug)]
 pub struct ModeArgs {
@@ -136,6 +142,7 @@ impl RunArgs {
             aside_dir: None,
             access_flags: self.access.to_flags(),
             declared_overrides: self.overrides.declared.clone(),
+            keep: None,
         })
     }
 
