@@ -68,6 +68,42 @@ jobs:
           env "PATH=$PATH" CARGO_INCREMENTAL=0
           LAB_ETCD_DIR=/opt/etcd-${{ matrix.version }}-linux-amd64:/opt/etcd-${{ matrix.other }}-linux-amd64
           cargo xtask test --require-lab --all --share all scripts::on_systemd
+  talos:
+    # The other jobs use a stand-in for the nodes. A node in Docker cannot be reset, so this covers no repair.
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      - name: Start a cluster of the current release
+        working-directory: ${{ runner.temp }}
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          gh release download --repo siderolabs/talos --pattern talosctl-linux-amd64 --pattern sha256sum.txt
+          sha256sum --check --ignore-missing sha256sum.txt
+          sudo install talosctl-linux-amd64 /usr/local/bin/talosctl
+          sudo modprobe br_netfilter
+          talosctl cluster create docker
+          for role in reader operator admin; do
+            talosctl --nodes 10.5.0.2 config new --roles "os:$role" "$role"
+            talosctl --talosconfig "$role" config endpoint 10.5.0.2
+          done
+      - run: cargo build --locked --package kubectl-etcd-health --package kubectl-etcd-replace
+      - name: Check it with each role
+        working-directory: ${{ runner.temp }}
+        run: |
+          PATH="$GITHUB_WORKSPACE/target/debug:$PATH"
+          for role in reader operator admin; do
+            kubectl etcd-health --talosconfig "$role" | tee report
+            grep --extended-regexp '^(HEALTHY|WARNING)' report
+          done
+          for role in operator admin; do
+            kubectl etcd-health top --talosconfig "$role" | grep pods
+            kubectl etcd-replace snapshot "$role.db" --talosconfig "$role"
+            kubectl etcd-health db "$role.db"
+          done
+          kubectl etcd-replace node talos-default-controlplane-1 --dry-run --talosconfig admin -o json |
+            jq --exit-status '.process_text == "Running"'
   rancher:
     # No distribution packages these, so the other jobs use stand-ins.
     strategy:

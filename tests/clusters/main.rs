@@ -19,5 +19,6 @@ mod slow;
 mod ssh;
 mod start;
 mod statefulsets;
+mod talos;
 mod verbose;
 mod workstations;

@@ -5,7 +5,7 @@ mod containers;
 mod files;
 mod nodes;
 pub mod pause;
-mod platform;
+pub mod platform;
 mod releases;
 mod simulated;
 pub mod site;
@@ -36,7 +36,7 @@ pub fn incident(name: &str, text: &str) -> Incident<Real<Systemd>> {
 }
 
 /// The first release in `LAB_ETCD_DIR` takes the place of the usual one, in the simulation too.
-fn use_given_release(cluster: &mut Cluster) {
+pub fn use_given_release(cluster: &mut Cluster) {
     if let Some(given) = EtcdRelease::given().first()
         && cluster.release == Release::V3_5_30
     {

@@ -40,6 +40,7 @@ impl Setup {
         let api = setup::kubernetes(KubernetesBinary::ApiServer)?;
         printer.data(&format!("kube-apiserver: {}", api.display()));
         printer.data(&format!("kubectl: {}", setup::kubectl()?.display()));
+        printer.data(&format!("talosctl: {}", setup::talosctl()?.display()));
         printer.data(&format!("promtool: {}", setup::promtool()?.display()));
         for suite in ["bookworm", "trixie", "sid"] {
             let engine = setup::docker_engine(suite)?;

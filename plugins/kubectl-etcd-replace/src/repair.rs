@@ -384,12 +384,22 @@ impl Repair {
 
     /// Ends after an operation has failed and said how to resume it.
     async fn fail(&mut self, assessment: &mut Assessment, code: u8) -> Result<u8, ShownError> {
-        let current = match code == exit::of_error(Kind::Interrupted) {
+        // A new check would only advise to resume, which comes after the operator's own step.
+        let awaits_operator = self
+            .session
+            .refusals
+            .iter()
+            .any(|it| it.id == planner::RefusalId::NotOursToChange);
+        let current = match awaits_operator || code == exit::of_error(Kind::Interrupted) {
             true => None,
             false => cancel_on_interrupt(self.assess()).await.ok(),
         };
         (assessment.verdict, assessment.plan) = (Verdict::Unknown, Plan::default());
         "the cluster was not checked after the last operation".clone_into(&mut assessment.summary);
+        if awaits_operator {
+            self.presenter.conclude(&self.reports);
+            return self.end(assessment, Ending::Stopped);
+        }
         self.report_failure(current.as_ref().unwrap_or(assessment), code)
     }
 }

@@ -20,6 +20,8 @@ pub trait Platform {
     fn is_running(&self, node: Node) -> bool;
     fn leftovers(&self, node: Node) -> Vec<String>;
 
+    fn before_command(&mut self) {}
+
     fn set_link(&mut self, _: Node, _: Link) {
         panic!("this platform cannot disconnect a node");
     }

@@ -307,6 +307,7 @@ impl<P: Platform> Site for Real<P> {
     }
 
     fn run(&mut self, command: &str, pause: &Pause) -> Progress {
+        self.platform.before_command();
         let mut shell = self.platform.user().shell(&format!("exec {command} 2>&1"));
         let link = super::pause::arm(&mut shell, pause, self.scratch.path());
         let (mut running, began) = (Running::start(&mut shell), Instant::now());

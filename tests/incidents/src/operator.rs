@@ -76,7 +76,9 @@ impl<S: Site> Incident<S> {
             Progress::PausedAt(point) => self.paused_at = Some(point),
         }
         // A rollback deletes what its own run has restored.
-        let may_delete = line.contains(" --confirm ") || line.contains(" rollback");
+        let may_delete = [" --confirm ", " rollback", "talosctl "]
+            .iter()
+            .any(|it| line.contains(it));
         ensure(
             may_delete || directories.is_subset(&self.member_directories()),
             "a member's files were deleted",
@@ -176,6 +178,10 @@ impl<S: Site> Incident<S> {
                 };
                 it.contains("etcd-replace ")
                     || it.contains("systemctl ")
+                    || it.starts_with("talosctl ")
+                        && [" reset ", " bootstrap ", " reboot", " remove-member "]
+                            .iter()
+                            .any(|verb| it.contains(verb))
                     || it.starts_with("rm ")
                     || it.starts_with("kubectl etcd-health ")
                         && it.split(" --ssh ").skip(1).any(has_new_host)

@@ -27,6 +27,7 @@ mod fixture;
 #[allow(dead_code)]
 #[path = "../../../shared/on-node/helper/build.rs"]
 pub mod helper_build;
+mod hosts;
 mod killer;
 mod kubeadm;
 mod lab_type;
@@ -57,6 +58,7 @@ pub use error::{LabError, Result};
 pub use etcd::{
     Connection, ContainerState, EtcdSpec, Gateway, Image, Member, foreign_ca, initial_cluster,
 };
+pub use hosts::{Holder, Hosts};
 pub use killer::Killer;
 pub use kubeadm::{KubeletEndpoint, pause_tar};
 pub use lab_type::Lab;

@@ -34,6 +34,10 @@ pub async fn assess_cluster(
     }
     // `observe` notifies this when it begins to sample the members' metrics over a period of time.
     let measuring = Arc::new(Notify::new());
+    let settings = Settings {
+        may_copy_files: args.read_db.is_some(),
+        ..settings
+    };
     let access = open(settings.clone()).await?;
     let copy_bytes = args.read_db.map(|mib| u64::from(mib) * 1024 * 1024);
     let cache_keys = access.cache_keys.clone();

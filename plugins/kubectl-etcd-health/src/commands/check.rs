@@ -118,11 +118,11 @@ pub(super) fn metric_labels(access: &AccessArgs) -> (String, String) {
     (String::new(), base::url::hide_passwords(&flags.join(" ")))
 }
 
-/// Waits for a signal, so that the pod of `--via api-helper` can be removed before the exit. Never
-/// returns with another access method, or with `--watch`, which handles signals itself.
+/// Waits for a signal, so that the pod of `--via api-helper` and the copies of `--read-db` can be removed before
+/// the exit. Never returns without those, or with `--watch`, which handles signals itself.
 async fn wait_for_interrupt(args: &CheckArgs) {
     let creates_pods = matches!(args.access.via(), Some(ViaArg::ApiHelper));
-    if !creates_pods || args.watch.is_some() {
+    if !(creates_pods || args.read_db.is_some()) || args.watch.is_some() {
         std::future::pending::<()>().await;
     }
     shutdown_signal().await;

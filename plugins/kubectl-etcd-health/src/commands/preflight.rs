@@ -119,7 +119,7 @@ async fn check(
     let examiner = Examiner {
         settings: (*access.settings).clone(),
         dialer: access
-            .etcdctl
+            .relay
             .is_none()
             .then(|| access.dialer())
             .transpose()?,
@@ -209,7 +209,7 @@ fn select<'v, 'a>(
 }
 
 fn command_for_nodes(args: &PreflightArgs, observation: &Observation) -> Option<String> {
-    if matches!(observation.access.via, Via::Ssh | Via::Local)
+    if matches!(observation.access.via, Via::Ssh | Via::Local | Via::Talos)
         || observation.stateful_set().is_some()
     {
         return None;

@@ -59,6 +59,11 @@ pub trait Machine: NodeFiles {
         Err(io::Error::other("the node is this machine"))
     }
 
+    /// Talos runs no program of ours, so most of this trait fails there.
+    fn as_talos(&self) -> Option<&crate::talos::TalosNode> {
+        None
+    }
+
     /// The same machine, without a [`ReadPlan`](crate::ReadPlan) that would give an earlier result again.
     fn uncached(&self) -> &dyn Machine;
 }

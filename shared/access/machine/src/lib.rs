@@ -19,6 +19,7 @@ mod remote;
 pub mod ssh;
 mod stand_in;
 pub mod systemd;
+pub mod talos;
 #[cfg(test)]
 #[cfg(target_os = "linux")]
 mod tests;

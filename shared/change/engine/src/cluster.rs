@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use base::error::ShownError;
 use base::retry::{RETRY_PAUSE, Retry};
-use cluster::access::api::etcdctl::PodEtcdctl;
+use cluster::access::Relay;
 use cluster::access::{Access, CacheKeys, ExpectedCluster, Settings, SilentHosts, TopologyCache};
 use cluster::observe::{ObserveOptions, observe};
 use diagnosis::view::ClusterView;
@@ -50,7 +50,7 @@ struct Discovery {
     plain_http: PlainHttp,
     /// The tunnel, such as a port-forward, that replaces direct connections.
     streams: Option<Arc<dyn StreamFactory>>,
-    etcdctl: Option<PodEtcdctl>,
+    relay: Option<Relay>,
     login: Option<cluster::access::Login>,
     /// The endpoints that an observation asks first.
     seeds: Vec<Endpoint>,
@@ -84,9 +84,9 @@ impl Cluster {
         self
     }
 
-    /// The etcdctl in etcd's pods, if nothing else reaches the members. [`client`](Self::client) then fails.
-    pub fn etcdctl(&self) -> Option<PodEtcdctl> {
-        self.discovery.borrow().as_ref()?.etcdctl.clone()
+    /// The program that reaches the members, if our client does not. [`client`](Self::client) then fails.
+    pub fn relay(&self) -> Option<Relay> {
+        self.discovery.borrow().as_ref()?.relay.clone()
     }
 
     pub fn clone_without_discovery(&self) -> Self {
@@ -171,7 +171,7 @@ impl Cluster {
             settings: self.settings.clone(),
             dialer: discovery
                 .as_ref()
-                .filter(|it| it.etcdctl.is_none())
+                .filter(|it| it.relay.is_none())
                 .map(|it| it.dialer.clone()),
             login: self.login(),
         }
@@ -219,7 +219,10 @@ impl Cluster {
     ) -> Result<Observation, ShownError> {
         let mut access = cluster::access::open(self.settings.clone()).await?;
         let user_chose_method = self.settings.via.is_some();
-        if access.etcdctl.is_some() && !user_chose_method && !self.avoids_helper_pod {
+        if matches!(access.relay, Some(Relay::Etcdctl(_)))
+            && !user_chose_method
+            && !self.avoids_helper_pod
+        {
             if self.settings.kube.selection().is_hosted() {
                 return Err(ShownError::refused("no client certificate for etcd could be read").caused_by(access.report.notes.join("; "))
 .with_hint("pass `--cacert`, `--cert` and `--key`, or ask for access to the Secret that the pods mount"));
@@ -251,7 +254,7 @@ impl Cluster {
             tls: access.tls.clone(),
             plain_http: access.plain_http.clone(),
             streams: access.streams.clone(),
-            etcdctl: access.etcdctl.clone(),
+            relay: access.relay.clone(),
             login: access.login.clone(),
             seeds: access.seeds.clone(),
             members: Vec::new(),
@@ -413,7 +416,7 @@ async fn observe_known_members(
         tls: discovery.tls,
         plain_http: discovery.plain_http,
         streams: discovery.streams,
-        etcdctl: discovery.etcdctl.as_ref().map(PodEtcdctl::without_cache),
+        relay: discovery.relay.as_ref().map(Relay::without_cache),
         manifest_folders: Vec::new(),
         login: discovery.login,
         processes,

@@ -313,6 +313,13 @@ impl Context {
         self.outer_run.clone().unwrap_or_else(own_name)
     }
 
+    pub fn continue_command(&self) -> String {
+        match self.options.choices.repair {
+            Some(_) => self.options.command("repair"),
+            None => self.resume_command(),
+        }
+    }
+
     pub fn resume_command(&self) -> String {
         self.options.resume_command(&self.resume_name())
     }

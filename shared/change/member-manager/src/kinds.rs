@@ -18,7 +18,13 @@ use super::{MemberManager, NodeKind, NodeRequest, unsupported};
 use crate::stateful_set::StatefulSet;
 
 /// Every kind of node, in the order in which they are tried.
-pub const KINDS: &[&dyn NodeKind] = &[&StatefulSet, &Docker, &StaticPod, &SystemdService];
+pub const KINDS: &[&dyn NodeKind] = &[
+    &crate::talos::Talos,
+    &StatefulSet,
+    &Docker,
+    &StaticPod,
+    &SystemdService,
+];
 
 const ACCESS_METHODS: &str = "Reach the node in another way: `--ssh USER@ADDRESS`, `--via local` on the \
     node, `--docker-host` for a Docker container, or another API server if this one is down.";

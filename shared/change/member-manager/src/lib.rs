@@ -28,6 +28,7 @@ mod service;
 mod settings_text;
 mod stateful_set;
 mod static_pod;
+mod talos;
 mod transport;
 mod unsupported;
 pub mod view;

@@ -113,7 +113,7 @@ mod tests {
             (Distribution::Canonical, format!("member remove {}", id(2))),
             (Distribution::Kops, format!("member remove {}", id(2))),
             (Distribution::OpenShift, format!("member remove {}", id(2))),
-            (Distribution::Talos, format!("etcd remove-member {}", id(2))),
+            (Distribution::Talos, "--via talos".to_owned()),
         ] {
             let (refusal, advised) = advice(distribution, &[2]);
             assert!(refusal.commands.concat().contains(&removal), "{refusal:?}");

@@ -64,6 +64,9 @@ pub struct NodeView {
     pub record: Option<RunRecord>,
     /// Whether the process adds its own member entry when it starts, as RKE2 and k3s do.
     pub joins_itself: bool,
+    /// Set on Talos, where only the operator's reset removes the data, and nothing can be written to the node.
+    #[serde(skip)]
+    pub reset: Option<model::TalosReset>,
     /// Whether the definition stays as it is, and a temporary etcd receives the data.
     #[serde(skip)]
     pub joins_separately: bool,

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
 use cli::system::create_private_dir;
+use cluster::access::Relay;
 use cluster::backups::{Job, remember_directory};
 use diagnosis::distributions::HasProcedures as _;
 use diagnosis::view::ClusterView;
@@ -17,7 +18,7 @@ use planner::RefusalId;
 use serde::Serialize;
 
 use crate::rotation::{Added, Rotation, doubt};
-use crate::steps::{check_space, save_and_verify, save_snapshot};
+use crate::steps::{Sender, check_space, save_and_verify, save_snapshot};
 
 #[derive(Debug, Serialize)]
 pub struct Backup {
@@ -69,7 +70,7 @@ pub async fn save(environment: Environment, target: Option<&Path>) -> Result<Bac
     let run = Run::new(Kind::default(), "snapshot");
     let context = environment.context(environment.cluster(), run);
     let observation = context.cluster.observe_fully().await?;
-    if context.cluster.etcdctl().is_some() {
+    if matches!(context.cluster.relay(), Some(Relay::Etcdctl(_))) {
         return Err(ShownError::usage(
             "the etcdctl in a pod cannot send a snapshot to this machine",
         )
@@ -92,7 +93,7 @@ pub async fn save(environment: Environment, target: Option<&Path>) -> Result<Bac
             context.options.health_command()
         ))
     })?;
-    let unconfirmed = match view.compare_with_quorum(source) {
+    let mut unconfirmed = match view.compare_with_quorum(source) {
         Comparison::Agrees => None,
         Comparison::Differs(groups) if source.health.is_healthy() => {
             let message =
@@ -124,10 +125,10 @@ pub async fn save(environment: Environment, target: Option<&Path>) -> Result<Bac
         Some(rotation) => rotation.partial.clone(),
         None => path.with_file_name(format!(".etcd-{}.db.part", run.run)),
     });
-    let doubt = doubt(&view, source);
+    let mut doubt = doubt(&view, source);
     let saved = async {
         check_space(partial.0.parent().unwrap_or(&path), source.database_bytes())?;
-        let client = context.cluster.client(source.endpoint()).await?;
+        let client = Sender::connect(&context, source.endpoint()).await?;
         let Some(rotation) = &rotation else {
             let saved = save_snapshot(&context, &client, source.label(), &partial.0, &path).await?;
             let path = path.clone();
@@ -140,6 +141,12 @@ pub async fn save(environment: Environment, target: Option<&Path>) -> Result<Bac
             ));
         };
         let saved = save_and_verify(&context, &client, source.label(), &partial.0).await?;
+        if let Sender::Talos(talos, _) = &client
+            && source.health.is_healthy()
+        {
+            doubt = crate::rotation::doubt_through_talos(talos, &view, source, &partial.0).await;
+            unconfirmed.clone_from(&doubt);
+        }
         let mut added = rotation
             .add(saved.revision().unwrap_or(0), doubt.is_none())
             .await?;

@@ -6,7 +6,7 @@
 //! kubeconfig and an image that has no shell, etcdctl is then the only way to the members.
 
 use base::error::ShownError;
-use cluster::access::api::etcdctl::PodEtcdctl;
+use cluster::access::Relay;
 use diagnosis::view::ClusterView;
 use engine::lock::KEY;
 use engine::{Context, Failure};
@@ -21,17 +21,17 @@ pub struct MaintenanceClient<'a> {
 
 enum Route {
     Client(Box<EtcdClient>),
-    Etcdctl(PodEtcdctl, Endpoint),
+    Relay(Box<Relay>, Endpoint),
 }
 
 impl<'a> MaintenanceClient<'a> {
     /// Connects to one member. Fails after Ctrl-C, or if the operation has lost its lock.
     pub async fn connect(context: &'a Context, endpoint: &str) -> Result<Self, Failure> {
         context.check_before_change().await?;
-        let route = match context.cluster.etcdctl() {
-            Some(pods) => {
+        let route = match context.cluster.relay() {
+            Some(relay) => {
                 let endpoint = Endpoint::parse(endpoint, /* default_tls */ true);
-                Route::Etcdctl(pods, endpoint?)
+                Route::Relay(Box::new(relay), endpoint?)
             }
             None => {
                 let client = context.cluster.client(endpoint).await?;
@@ -51,10 +51,10 @@ impl<'a> MaintenanceClient<'a> {
     ) -> Result<(), ShownError> {
         match &self.route {
             Route::Client(client) => Ok(request(client).await?),
-            Route::Etcdctl(pods, endpoint) => {
-                let sent = pods.call(endpoint, etcdctl_args, self.context.options.wait_timeout());
-                sent.await
-                    .map_err(|error| ShownError::failed(error.message))
+            Route::Relay(relay, endpoint) => {
+                relay
+                    .call(endpoint, etcdctl_args, self.context.options.wait_timeout())
+                    .await
             }
         }
     }
@@ -112,8 +112,10 @@ pub async fn transfer_leadership(
 
 /// Checks that etcd accepts a write through a healthy member.
 pub async fn test_write(context: &mut Context) -> Result<(), Failure> {
-    let Some(pods) = context.cluster.etcdctl() else {
-        return context.test_write().await;
+    let pods = match context.cluster.relay() {
+        None => return context.test_write().await,
+        Some(Relay::Etcdctl(pods)) => pods,
+        Some(Relay::Talosctl(_)) => return Ok(()),
     };
     let endpoint = Endpoint::parse(context.survivor_endpoint()?, /* default_tls */ true)?;
     let key = format!("{KEY}-write-test");

@@ -99,6 +99,20 @@ pub async fn open(
     let process = view
         .member_of(target)
         .and_then(|it| it.observed.process.clone());
+    if view.observation.access.talos.is_some() {
+        let sentence = format!(
+            "Talos lets nobody stop, start or configure the etcd of {}",
+            target.name
+        );
+        let remedy = "A reboot starts it again with the present machine configuration. This check says whether one is safe.";
+        let check = base::plugin::Plugin::Health.line_with(
+            &format!("preflight {}", base::shell::quote(&target.name)),
+            &view.observation.access.flags,
+        );
+        return engine::refuse(
+            Refusal::new(RefusalId::NotOursToChange, sentence, remedy).with_commands([check]),
+        );
+    }
     let resolved = ResolvedTarget {
         target: target.clone(),
         process,

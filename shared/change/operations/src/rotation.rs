@@ -15,12 +15,15 @@ use base::error::ShownError;
 use base::human::pluralize;
 use cli::system::{Lock, create_private_dir, private_file, sync_dir};
 use cluster::backups::{History, Job, RotatedName};
+use cluster::data::StoredData;
 use diagnosis::view::{ClusterView, MemberView};
+use etcd_files::contents::Depth;
 use etcd_files::format::Revision;
 use etcd_files::inventory::{Disk as _, LocalDisk};
 use etcd_files::{Comparison, read_last_record};
 use jiff::{SignedDuration, Timestamp};
 use model::ClusterId;
+use recovery::containment::Containment;
 
 /// One job's files of one cluster in a directory. No other process changes them while this exists.
 pub(crate) struct Rotation {
@@ -54,6 +57,41 @@ pub(crate) fn doubt(view: &ClusterView<'_>, source: &MemberView<'_>) -> Option<S
         (Comparison::NotCompared(why), _) => Some(why),
         (Comparison::Agrees, _) => None,
     }
+}
+
+/// Like [`doubt`], for a snapshot that has been saved. talosctl reports no hash, so the later snapshots of enough
+/// other members must contain it.
+pub(crate) async fn doubt_through_talos(
+    talos: &cluster::access::TalosRelay,
+    view: &ClusterView<'_>,
+    source: &MemberView<'_>,
+    file: &Path,
+) -> Option<String> {
+    let ours = StoredData::local(source.label(), file);
+    let (mut votes, mut why) = (1, "too few members are healthy".to_owned());
+    for peer in view
+        .voters()
+        .filter(|it| it.health.is_healthy() && it.id() != source.id())
+    {
+        if votes >= view.quorum.quorum {
+            break;
+        }
+        let judge = async {
+            let endpoint = etcd_api::Endpoint::parse(peer.endpoint(), /* default_tls */ true)?;
+            let (_directory, path) = talos.snapshot(&endpoint).await?;
+            let (mut outline, theirs) = (
+                ours.outline(Depth::All).await?,
+                StoredData::local(peer.label(), &path),
+            );
+            ours.judge(&mut outline, &theirs, Default::default()).await
+        };
+        match judge.await.map(|it| it.containment) {
+            Ok(Containment::Contained) => votes += 1,
+            Ok(other) => why = other.describe(source.label(), peer.label()),
+            Err(error) => why = error.one_line(),
+        }
+    }
+    (votes < view.quorum.quorum).then_some(why)
 }
 
 impl Rotation {

@@ -4,6 +4,8 @@
 //! *access flags*, such as `--ssh` or `--cert`, with which the user reached the cluster. A process's
 //! `seen_on` says where it was found: on a Docker engine, a node or the API server.
 
+mod talos;
+
 use std::path::Path;
 
 use base::plugin::Plugin;
@@ -117,6 +119,12 @@ impl Commands<'_> {
         // On the nodes, ssh would find the control plane's etcd instead.
         if self.0.stateful_set().is_some() {
             return self.0.access.flags.clone();
+        }
+        if !self.0.distribution().is_none_or(Distribution::has_shell) {
+            return match self.0.access.via {
+                Via::Talos => self.0.access.flags.clone(),
+                _ => self.flags_switched_to("--via talos"),
+            };
         }
         // Only a kubeconfig can fill in the pattern.
         let mut hosts = Vec::new();
@@ -243,6 +251,7 @@ impl Commands<'_> {
             return self.on_node_of(process, &format!("tail --lines 100 {}", quote(file)));
         }
         match process.kind {
+            ProcessKind::TalosService => self.talosctl(&process.seen_on, "logs etcd --tail 100"),
             ProcessKind::DockerContainer => self.on_container(process, "logs --tail 100"),
             ProcessKind::Pod => {
                 // For a stopped container, kubectl shows the previous log by default.
@@ -266,6 +275,9 @@ impl Commands<'_> {
 
     /// Returns the command that starts or unpauses a systemd unit which `restart` cannot manage.
     pub fn start_unit_command(&self, process: &ProcessObservation) -> Option<String> {
+        if process.kind == ProcessKind::TalosService {
+            return Some(self.talosctl(&process.seen_on, "reboot"));
+        }
         let command = match process.state {
             ProcessState::Paused => "systemctl kill --signal=CONT",
             // etcd reports that it has started only once the cluster has a quorum.
@@ -291,7 +303,9 @@ impl Commands<'_> {
             && process.host.as_ref().is_none_or(|host| host.unit.is_none());
         // An ordinary stop first lets a paused process continue, so that it would reach its peers.
         let is_paused = process.state == ProcessState::Paused;
-        (!process.is_kubelet_managed() && !lacks_unit).then(|| match process.kind {
+        let has_supervisor =
+            process.is_kubelet_managed() || process.kind == ProcessKind::TalosService;
+        (!has_supervisor && !lacks_unit).then(|| match process.kind {
             ProcessKind::LocalProcess if is_paused => {
                 let lines = ["kill --signal=KILL", "stop"]
                     .map(|verb| format!("systemctl {verb} {}", quote(&process.name)));
@@ -309,6 +323,7 @@ impl Commands<'_> {
 
     pub(crate) fn inspect_command(&self, process: &ProcessObservation) -> Command {
         Command::read(match process.kind {
+            ProcessKind::TalosService => self.talosctl(&process.seen_on, "service etcd"),
             ProcessKind::DockerContainer => self.on_container(process, "inspect"),
             ProcessKind::Pod if self.is_from_node(process) => {
                 self.on_node_of(process, "pgrep -ax etcd")
@@ -347,6 +362,9 @@ impl Commands<'_> {
         docker_user: Option<&str>,
         arguments: &str,
     ) -> String {
+        if let Some(command) = self.etcdctl_on_talos(member, arguments) {
+            return command;
+        }
         // With `--user`, etcdctl prompts for the password, so it needs a terminal.
         let user = self.flags_for(&[("--user", "ETCDCTL_USER")]);
         let user = user.first().map(|(_, name)| name.as_str());
@@ -441,6 +459,9 @@ impl Commands<'_> {
             commands.push(format!("mkdir -p -m 700 {}", quote(&folder)));
         }
         match self.exec_target(member) {
+            _ if let Some(node) = self.talos_node(member) => {
+                commands.push(self.talosctl(node, &format!("etcd snapshot {output}")));
+            }
             Some(process) if !self.has_flag("--cert") => {
                 let remote_path = quote(&writable_path(process, &file));
                 // Save as root, because etcd's user may only be able to write to its data.

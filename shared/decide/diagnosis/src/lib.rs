@@ -10,6 +10,7 @@
 pub mod backup;
 pub mod blockers;
 mod commands;
+
 pub mod defrag;
 pub mod distributions;
 pub mod explain;

@@ -222,6 +222,7 @@ pub fn cluster(size: usize) -> Observation {
         taken_at: now(),
         access: AccessReport {
             via: Via::Docker,
+            talos: None,
             distribution: None,
             source: "docker engines".to_owned(),
             flags: vec!["--docker-host 'ssh://root@{address}'".to_owned()],

@@ -120,6 +120,9 @@ impl Distribution {
             Self::K3s => Some(
                 "Repairing k3s is experimental. It was tested on k3s 1.22 without agents, and on stand-ins.",
             ),
+            Self::Talos => Some(
+                "Changing Talos is experimental. It was tested with the real talosctl and etcd, on a stand-in for the nodes.",
+            ),
             _ => None,
         }
     }

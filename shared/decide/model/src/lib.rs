@@ -22,6 +22,7 @@ pub mod releases;
 mod start_chain;
 mod stateful_set;
 mod storage;
+mod talos;
 mod tls;
 pub mod url;
 mod version;
@@ -73,6 +74,7 @@ pub use storage::{
     DiskEntry, FileAccess, FileSystem, LogContent, Ownership, StorageFacts, StoredRaftState,
     WalIdentity,
 };
+pub use talos::{TALOS_DATA_DIR, TalosAccess, TalosReset, TalosRole, TalosVolume};
 pub use tls::{CertificateFacts, TlsObservation};
 pub use version::Version;
 

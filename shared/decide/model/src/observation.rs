@@ -36,6 +36,8 @@ pub enum Via {
     ApiExec,
     /// A helper pod made through the Kubernetes API.
     ApiHelper,
+    /// The API of Talos.
+    Talos,
 }
 
 /// How etcd was reached.
@@ -59,6 +61,8 @@ pub struct AccessReport {
     pub without_process: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_logins: Vec<FailedLogin>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub talos: Option<crate::TalosAccess>,
     /// The names and addresses of the nodes to which ssh logged in.
     #[serde(skip)]
     pub reached_nodes: Vec<String>,

@@ -67,6 +67,9 @@ pub struct ProcessSetup {
     /// `None` if the member serves, or if the access method does not reach its files.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub files: Option<etcd_files::FileCheck>,
+    /// Only read on Talos, for a member with a fault.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reset: Option<crate::TalosReset>,
 }
 
 /// RKE2's unit, if it is stopped or keeps failing while its etcd pod runs.
@@ -158,6 +161,8 @@ pub enum ProcessKind {
     /// A systemd unit or plain process, on this machine or on a node reached over ssh.
     #[default]
     LocalProcess,
+    /// The service that Talos runs on each control-plane node.
+    TalosService,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

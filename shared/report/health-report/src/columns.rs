@@ -102,10 +102,13 @@ fn wide_cells(observed: &MemberObservation) -> Vec<String> {
         observed.id().map_or_else(unknown, |id| id.to_string()),
         status.map_or_else(unknown, |s| s.raft_term.to_string()),
         status.map_or_else(unknown, |s| s.raft_applied_index.to_string()),
-        status.map_or_else(unknown, |s| s.header.revision.to_string()),
+        (status.filter(|s| s.header.revision > 0))
+            .map_or_else(unknown, |s| s.header.revision.to_string()),
         status.map_or_else(unknown, |s| human_bytes(s.db_size_in_use_bytes)),
         hash.map_or_else(unknown, |h| h.hash.to_string()),
-        read_ms.map_or_else(unknown, |ms| format!("{ms:.1} ms")),
+        read_ms
+            .filter(|ms| *ms > 0.0)
+            .map_or_else(unknown, |ms| format!("{ms:.1} ms")),
         node.map_or_else(|| "<none>".to_owned(), |node| node.name.clone()),
         process.map_or_else(unknown, |p| p.state_text.clone()),
         process

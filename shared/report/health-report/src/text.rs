@@ -196,7 +196,11 @@ pub(super) fn headed_line(
 /// Describes which cluster was checked and how it was reached.
 pub(super) fn access_summary(assessment: &Assessment) -> String {
     let observation = &assessment.observation;
-    let cluster = observation.cluster_id.map(|id| format!(" cluster {id}"));
+    // talosctl reports no id.
+    let cluster = observation
+        .cluster_id
+        .filter(|id| id.0 != 0)
+        .map(|id| format!(" cluster {id}"));
     let mut facts = vec![format!(
         "Checked{} via {} ({})",
         cluster.unwrap_or_default(),

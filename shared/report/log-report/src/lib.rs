@@ -8,4 +8,5 @@ mod layouts;
 mod report;
 
 pub use collect::diagnose;
+pub use etcdctl::parse_talos_tables;
 pub use report::Report;

@@ -83,7 +83,7 @@ pub fn read_and_check_file(path: &Path, name: &str) -> Result<Report, ShownError
 
 /// Completes `report` with the usage of the file's keys. All buckets are walked, not only `key`,
 /// because the pages that remain unvisited count as free space.
-fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
+pub fn tally_database(path: &Path, mut report: Report) -> io::Result<Report> {
     let file = FileSource::open(path)?;
     let metas = read_metas(&file).into_iter().flatten();
     let meta = metas.max_by_key(|meta| meta.txid);

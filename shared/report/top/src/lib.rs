@@ -22,7 +22,7 @@ mod text;
 mod votes;
 
 pub use api_metrics::from_api_metrics;
-pub use file::{read_and_check_file, read_file};
+pub use file::{read_and_check_file, read_file, tally_database};
 pub use pager::{Page, PageLimits, Pager};
 pub use report::{Cause, Conclusion, KeyGroupUsage, Object, Rates, Report, Resource, Source};
 pub use tally::{Change, KeyUsage, Tally};

@@ -18,7 +18,11 @@ pub fn run_main(program: fn(Vec<OsString>) -> u8) -> ExitCode {
         .stack_size(STACK_BYTES)
         .spawn(move || program(std::env::args_os().collect()))
     {
-        Ok(thread) => thread.join().map_or(ExitCode::FAILURE, ExitCode::from),
+        Ok(thread) => {
+            let code = thread.join().map_or(ExitCode::FAILURE, ExitCode::from);
+            crate::system::remove_scratch_directories();
+            code
+        }
         Err(cause) => {
             let error = ShownError::failed("cannot start a thread")
                 .caused_by(cause)

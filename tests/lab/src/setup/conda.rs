@@ -56,3 +56,11 @@ pub fn conda_packages(specs: &[&str]) -> Result<PathBuf> {
         })
     })
 }
+
+/// Returns the path of talosctl.
+///
+/// # Errors
+/// As for [`conda_packages`].
+pub fn talosctl() -> Result<PathBuf> {
+    Ok(conda_packages(&["talosctl==1.12.6"])?.join("bin/talosctl"))
+}

@@ -19,7 +19,7 @@ mod say;
 
 pub use cache::root as cache_root;
 pub use cargo_tools::{cargo_deny, cargo_nextest};
-pub use conda::conda_packages;
+pub use conda::{conda_packages, talosctl};
 pub use cross::{qemu_arm64, require_rust_target};
 pub use debian::{promtool, unpacked as debian_packages};
 pub use docker::{DockerEngine, docker_client, docker_engine};

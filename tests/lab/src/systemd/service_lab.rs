@@ -8,12 +8,11 @@ use std::path::{Path, PathBuf};
 use super::{Style, machine};
 use crate::error::{LabError, Result};
 use crate::etcd::{CertificateFor, EtcdCtl, Member, Pki, seed};
-use crate::node::{Network, Node, SshKeys, prepare};
+use crate::hosts::Hosts;
+use crate::node::{Node, SshKeys, prepare};
 use crate::run::{Run, search_path};
-use crate::setup::{EtcdBinaries, EtcdRelease, cache_root, ensure_tools};
+use crate::setup::{EtcdBinaries, EtcdRelease};
 use crate::spec::LabSpec;
-use crate::teardown;
-use crate::test_run::TestRun;
 use crate::wait::{self, PATIENCE, at_once};
 
 const SHORT_ELECTIONS: &str = "sed -i -e /HEARTBEAT/d -e /ELECTION/d /etc/etcd/etcd.env; ";
@@ -43,6 +42,7 @@ pub struct ServiceLab {
     nodes: Vec<Node>,
     styles: Vec<Style>,
     ctl: EtcdCtl,
+    _hosts: Hosts,
 }
 
 #[expect(
@@ -141,38 +141,22 @@ impl ServiceLab {
         before_start: &str,
         origin: Origin,
     ) -> Result<Self> {
-        ensure_tools()?;
+        crate::setup::ensure_tools()?;
         let binaries: Vec<_> = releases
             .iter()
             .map(EtcdBinaries::of)
             .collect::<Result<_>>()?;
-        let run = TestRun::current();
-        let spec = LabSpec::named(format!("{name}--{}", run.pid()));
-        spec.check()?;
-        let directory = spec.folder();
-        // The teardown only removes a directory that has this marker.
-        machine::write(&directory.join("unfinished"), &spec.name)?;
-        teardown::watch(&spec, run, None)?;
-        let network = Network::make(&spec.name, None, &cache_root().join("locks/network"))?;
-        machine::write(&directory.join("bridge"), network.bridge())?;
+        let hosts = Hosts::up(name, styles.len())?;
+        let directory = hosts.directory();
         let lab = Self {
-            nodes: (0..styles.len())
-                .map(|index| Node {
-                    name: format!("n{}", index + 1),
-                    index,
-                    address: network.node(index),
-                    namespace: network.namespace(index),
-                    cable: network.cable(index),
-                    lab: directory.clone(),
-                    kind: spec.kind,
-                })
-                .collect(),
+            spec: hosts.spec.clone(),
+            nodes: hosts.nodes.clone(),
             styles: styles.to_vec(),
             ctl: EtcdCtl {
                 program: binaries[0].etcdctl.clone(),
                 pki: Pki::make(&directory.join("pki"), "etcd-ca")?,
             },
-            spec,
+            _hosts: hosts,
         };
         let pki = &lab.ctl.pki;
         pki.issue("client", &CertificateFor::client("client", None))?;
@@ -193,8 +177,7 @@ impl ServiceLab {
             let binaries = &binaries[node.index % binaries.len()];
             lab.style(node.index)
                 .install(node, &lab.nodes, pki, binaries)?;
-            network.connect(node.index)?;
-            node.in_network(["ip", "route", "del", "default"]).ok()?;
+
             machine::power_on(node, &lab.spec.name)
         })?;
         for (index, style) in styles.iter().enumerate() {
@@ -365,12 +348,5 @@ impl ServiceLab {
                 .map(drop)
                 .map_err(|error| error.to_string())
         })
-    }
-}
-
-impl Drop for ServiceLab {
-    fn drop(&mut self) {
-        // If this fails, the watchdog tries again when the test run ends.
-        let _ = teardown::down(&self.directory(), &self.spec.name);
     }
 }

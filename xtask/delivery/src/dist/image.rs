@@ -177,7 +177,8 @@ mod tests {
         ] {
             let path = crate::repository().join(format!("plugins/kubectl-etcd-{file}"));
             let text = fs::read_to_string(path).unwrap();
-            let ours = text.matches(&format!(" image: {REPOSITORY}:{VERSION}\n"));
+            let line = format!(" image: {REPOSITORY}:{VERSION}\n");
+            let ours = text.matches(&line);
             assert_eq!(ours.count(), text.matches(" image: ").count(), "{file}");
         }
     }

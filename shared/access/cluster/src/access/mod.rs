@@ -14,7 +14,7 @@ pub(crate) mod source;
 pub use args::parse_duration;
 pub use nodes::silent_hosts::SilentHosts;
 pub use nodes::{DiscoveredNode, DiscoveredNodes, Installation, SourceResult};
-pub use open::{Access, CacheKeys, ExpectedCluster, Topology, TopologyCache, open};
+pub use open::{Access, CacheKeys, ExpectedCluster, Relay, Topology, TopologyCache, open};
 pub(crate) use settings::named::NamedNode;
 pub use settings::{
     ContextFile, DisposableCluster, Environment, Login, NamedTargets, Origin, Settings,
@@ -28,3 +28,5 @@ pub use source::machine::{RunningServer, kubelet_break, read_storage, running_se
 pub(crate) use source::machine::{
     attach_open_storage, attach_storage, leader_has_entry, read_definition,
 };
+pub(crate) use source::talos::add_details;
+pub use source::talos::{TalosRelay, next_settings, read_reset, read_service};

@@ -175,6 +175,24 @@ struct Launch {
 
 impl Launch {
     async fn find(machine: &dyn Machine, program: &str) -> Option<Self> {
+        if let Some(node) = machine.as_talos() {
+            // Talos mounts the secrets at their own paths.
+            let table = node.text(&["processes"]).await.ok()?;
+            let own_files = format!("=/system/secrets/kubernetes/{program}/");
+            let words = table
+                .lines()
+                .find(|it| it.contains(&own_files))?
+                .split_whitespace();
+            return Some(Self {
+                definition: format!("the command line of {program}"),
+                words: words
+                    .skip_while(|it| !it.starts_with("--"))
+                    .map(str::to_owned)
+                    .collect(),
+                version: None,
+                paths: Paths::SameAsNode,
+            });
+        }
         for path in MANIFEST_DIRECTORIES.map(|it| format!("{it}/{program}.yaml")) {
             if let Ok(text) = machine.read_text(&path).await
                 && let Some(launch) = Self::from_manifest(&path, &text, program)

@@ -17,7 +17,7 @@ use top::Pager;
 use super::members::PAGE_LIMITS;
 use super::remains::member_files;
 use super::{MemberRemains, StoredData};
-use crate::access::api::etcdctl::PodEtcdctl;
+use crate::access::Relay;
 use crate::access::{Settings, open};
 use crate::control_plane::ApiServers;
 use crate::observe::{ObserveOptions, observe};
@@ -27,7 +27,7 @@ pub struct RunningCluster {
     settings: Settings,
     observation: Observation,
     dialer: Dialer,
-    etcdctl: Option<PodEtcdctl>,
+    relay: Option<Relay>,
 }
 
 /// The keys that a member serves. Reading their values would download the whole database.
@@ -40,15 +40,19 @@ pub struct ServedData {
 impl RunningCluster {
     /// It asks for the hashes, because a member with wrong data can have the right revision.
     pub async fn open(settings: Settings) -> Result<Self, ShownError> {
+        let settings = Settings {
+            may_copy_files: true,
+            ..settings
+        };
         let access = Box::pin(open(settings)).await?;
         let settings = (*access.settings).clone();
-        let (dialer, etcdctl) = (access.dialer()?, access.etcdctl.clone());
+        let (dialer, relay) = (access.dialer()?, access.relay.clone());
         let observation = Box::pin(observe(access, &ObserveOptions::default())).await?;
         Ok(Self {
             settings,
             observation,
             dialer,
-            etcdctl,
+            relay,
         })
     }
 
@@ -121,10 +125,17 @@ impl RunningCluster {
                 .filter(|difference| difference.b.revision > 0)?;
             Some((difference, Some(files)))
         };
-        let (mut difference, files) = match files.await {
-            Some(compared) => compared,
-            None => {
-                let reader = match &self.etcdctl {
+        let (mut difference, files) = match (files.await, &self.relay) {
+            (Some(compared), _) => compared,
+            (None, Some(Relay::Talosctl(talos))) => {
+                let (_directory, path) = talos.snapshot(&endpoint).await?;
+                (
+                    data.difference(&StoredData::local(&name, &path)).await?,
+                    None,
+                )
+            }
+            (None, relay) => {
+                let reader = match relay.as_ref().and_then(Relay::pods) {
                     Some(etcdctl) => MemberReader::Etcdctl(etcdctl.clone(), endpoint),
                     None => {
                         let mut client = EtcdClient::connect(

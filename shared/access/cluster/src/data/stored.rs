@@ -193,6 +193,9 @@ impl StoredData {
 
     async fn ask<Q: Query>(&self, query: Q) -> Result<Q::Answer, String> {
         if let Some(node) = self.node() {
+            if let Some(node) = node.as_talos() {
+                node.copy_files().await.map_err(|it| it.to_string())?;
+            }
             let answer = tokio::time::timeout(TIMEOUT, node.ask(query)).await;
             return answer.unwrap_or_else(|error| Err(error.to_string()));
         }

@@ -116,7 +116,10 @@ impl Examination<'_> {
         machine: &dyn Machine,
         directories: &DataDirectories,
     ) -> Result<StartCheck, String> {
-        let pin = self.pin().await;
+        let pin = match machine.as_talos() {
+            Some(_) => Err("only a copy is read".to_owned()),
+            None => self.pin().await,
+        };
         let request = CheckStart {
             data_dir: (&directories.data).into(),
             wal_dir: directories.log().into(),

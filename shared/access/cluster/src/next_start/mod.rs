@@ -22,6 +22,7 @@ mod runtime;
 mod service;
 mod static_pod;
 mod swap;
+mod talos;
 mod transient;
 mod trial;
 mod untried;
@@ -119,6 +120,7 @@ impl Examination<'_> {
             (Some(owner @ (Distribution::K3s | Distribution::Rke2)), Some(unit)) => {
                 Box::pin(self.of_server(&*machine, &installation, (owner, unit), process)).await
             }
+            (Some(Distribution::Talos), _) => Box::pin(self.of_talos(&*machine)).await,
             (Some(owner @ (Distribution::K3s | Distribution::Rke2 | Distribution::K0s)), _) => {
                 let reason = format!("{} generates etcd's settings when it starts", owner.name());
                 self.of_files_only(&*machine, &installation, process, reason)
@@ -133,7 +135,9 @@ impl Examination<'_> {
                     .await;
             }
         }
-        if let Err(error) = machine.check_connection() {
+        if let Err(error) = machine.check_connection()
+            && machine.as_talos().is_none()
+        {
             // A lost connection makes files look absent.
             self.result = NextStart::default();
             self.skip(

@@ -189,6 +189,8 @@ pub async fn observe(access: Access, options: &ObserveOptions) -> Result<Observa
     if let Some(earlier) = &expected.earlier {
         lost_history::report(&mut observation, earlier, &cache_keys);
     }
+    let is_repeated = options.only_known;
+    super::member_files::read_talos_details(&mut observation, &settings.nodes, is_repeated).await;
     super::member_files::read_unresponsive(&mut observation, &settings.nodes).await;
     super::member_files::compare(&mut observation, &settings.nodes).await;
     if !options.without_hash && !options.only_known {
@@ -246,7 +248,8 @@ impl Collector {
         let (response_sender, response_receiver) = mpsc::unbounded_channel();
         Ok(Self {
             prober: Prober::new(access)?,
-            wants_hashes: !options.without_hash,
+            wants_hashes: !options.without_hash
+                && !matches!(access.relay, Some(crate::access::Relay::Talosctl(_))),
             tasks: JoinSet::new(),
             probed_addresses: HashSet::new(),
             awaited_responses: 0,
@@ -261,8 +264,10 @@ impl Collector {
             hash_revisions: None,
             hashed_at_latest: BTreeMap::new(),
             hashed_after_compaction: BTreeSet::new(),
-            should_probe_processes: matches!(access.report.via, Via::Docker | Via::Ssh)
-                && !options.only_known,
+            should_probe_processes: matches!(
+                access.report.via,
+                Via::Docker | Via::Ssh | Via::Talos
+            ) && !options.only_known,
             peer_handshakes: Vec::new(),
             processes: Vec::new(),
             kubernetes: None,

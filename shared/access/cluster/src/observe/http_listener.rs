@@ -31,7 +31,7 @@ impl HttpListeners<'_> {
     /// Replaces the member's failed HTTP probes with the answers of another of its listeners.
     pub async fn retry_on_other_listeners(&self, member: &mut MemberObservation) {
         // A probe through a pod's etcdctl has already tried the metrics listener.
-        if self.prober.etcdctl.is_some() {
+        if self.prober.relay.is_some() {
             return;
         }
         // A member that is only slow would be as slow on another port.
@@ -81,7 +81,7 @@ impl HttpListeners<'_> {
             Endpoint::parse(member.endpoint.as_deref()?, /* default_tls */ true).ok()?;
         let url = member.metrics.value()?.url.strip_suffix("/metrics")?;
         let listener = Endpoint::parse(url, /* default_tls */ true).ok()?;
-        if listener == client_endpoint || self.prober.etcdctl.is_some() {
+        if listener == client_endpoint || self.prober.relay.is_some() {
             return self.prober.sample_metrics(&client_endpoint).await.ok();
         }
         match self.route(member, &listener) {

@@ -36,6 +36,7 @@ pub(super) async fn read_unresponsive(observation: &mut Observation, nodes: &Dis
             // If its database was moved or deleted, the directory does not show what the process serves.
             && process.host.as_ref().is_none_or(|it| it.displaced_database.is_none())
             && let Some(machine) = nodes.machine(&process.seen_on)
+&& machine.as_talos().is_none()
         {
             let installation = nodes.installation(&process.seen_on);
             reads.push(async move {
@@ -62,6 +63,26 @@ pub(super) async fn read_unresponsive(observation: &mut Observation, nodes: &Dis
     join_all(reads).await;
 }
 
+/// Each call to Talos starts a program, so a member that serves is not asked about its service or its files.
+pub(super) async fn read_talos_details(
+    observation: &mut Observation,
+    nodes: &DiscoveredNodes,
+    is_repeated: bool,
+) {
+    let reads = observation.members.iter_mut().map(async |member| {
+        let has_answered = member.answered();
+        let is_serving = member.status.value().is_some_and(|it| it.leader.0 != 0);
+        let process = member.process.as_mut()?;
+        let machine = nodes.machine(&process.seen_on)?;
+        match machine.as_talos()? {
+            node if has_answered || is_repeated => node.observed(is_serving).await,
+            _ => crate::access::add_details(&machine, process).await,
+        }
+        Some(())
+    });
+    join_all(reads).await;
+}
+
 /// Checks that the leader has what each stopped member had committed. It does not if the running
 /// members went back to older data.
 pub(super) async fn compare(observation: &mut Observation, nodes: &DiscoveredNodes) {
@@ -82,6 +103,11 @@ pub(super) async fn compare(observation: &mut Observation, nodes: &DiscoveredNod
                 + nodes
                     .machine(&leader.seen_on)
                     .map_or_default(|it| it.link().deadline(Duration::ZERO));
+            if let Some(machine) = nodes.machine(&leader.seen_on)
+                && let Some(node) = machine.as_talos()
+            {
+                let _ = node.copy_files().await;
+            }
             let found = tokio::time::timeout(limit, leader_has_entry(nodes, leader, entry));
             raft.is_in_leader_log = found.await.unwrap_or_default();
             raft.confirmed_by = (raft.is_in_leader_log == Some(true)).then_some(leadership);

@@ -149,7 +149,7 @@ mod tests {
             prober: &Prober {
                 dialer: Dialer::new(Arc::new(net::client_config(&material).unwrap()), timeout)
                     .with_tunnel(page.clone()),
-                etcdctl: None,
+                relay: None,
                 reaches_peers: false,
                 verifier: net::server_verifier(&material).unwrap(),
                 skips_verification: true,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 
-//! Probes a member without a client certificate: with its pod's etcdctl, and a port-forward for the metrics.
+//! Probes a member without a client certificate: with talosctl, or with its pod's etcdctl and a port-forward.
 
 use etcd_api::{Endpoint, HttpConnection};
 use model::{Metrics, Probe};
@@ -12,16 +12,19 @@ use crate::access::api::etcdctl::{EtcdctlAnswers, PodEtcdctl};
 
 impl Prober {
     /// Runs etcdctl and reads the metrics concurrently. Calls `notify` as soon as etcdctl is done.
-    pub(super) async fn probe_in_pod(
+    pub(super) async fn probe_through(
         &self,
-        etcdctl: &PodEtcdctl,
+        relay: &crate::access::Relay,
         endpoint: Endpoint,
         notify: impl FnOnce(GrpcSummary),
     ) -> EndpointProbes {
         let execs = async {
-            let probes = from_etcdctl(etcdctl.probe(&endpoint).await, endpoint.clone());
+            let probes = from_relay(relay.name(), relay.probe(&endpoint).await, endpoint.clone());
             notify(probes.grpc_summary());
             probes
+        };
+        let Some(etcdctl) = relay.pods() else {
+            return execs.await;
         };
         let (probes, metrics, client_tls) = tokio::join!(
             execs,
@@ -78,10 +81,10 @@ impl Prober {
 }
 
 /// Converts etcdctl's results, and marks the probes that it cannot perform as skipped.
-fn from_etcdctl(answers: EtcdctlAnswers, endpoint: Endpoint) -> EndpointProbes {
-    fn skipped<T>() -> Probe<T> {
+fn from_relay(name: &str, answers: EtcdctlAnswers, endpoint: Endpoint) -> EndpointProbes {
+    fn skipped<T>(name: &str) -> Probe<T> {
         Probe::Skipped {
-            reason: "etcdctl in the pod does not report it".to_owned(),
+            reason: format!("{name} does not report it"),
         }
     }
     EndpointProbes {
@@ -90,9 +93,9 @@ fn from_etcdctl(answers: EtcdctlAnswers, endpoint: Endpoint) -> EndpointProbes {
         serializable_read: answers.serializable_read,
         member_list: answers.member_list,
         alarms: answers.alarms,
-        http_health: skipped(),
-        http_readyz: skipped(),
-        metrics: skipped(),
+        http_health: skipped(name),
+        http_readyz: skipped(name),
+        metrics: skipped(name),
 
         ..EndpointProbes::not_probed(endpoint)
     }

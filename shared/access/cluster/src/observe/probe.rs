@@ -22,7 +22,7 @@ use tokio::sync::oneshot;
 use super::health_page;
 use super::login::SharedLogin;
 use crate::access::Access;
-use crate::access::api::etcdctl::PodEtcdctl;
+use crate::access::Relay;
 
 /// How long `/readyz` waits for an idle connection before it opens its own.
 const IDLE_CONNECTION_WAIT: Duration = Duration::from_millis(50);
@@ -116,8 +116,8 @@ pub struct GrpcSummary {
 #[derive(Clone)]
 pub struct Prober {
     pub dialer: Dialer,
-    /// Set if the members are queried with the etcdctl in their pods.
-    pub etcdctl: Option<PodEtcdctl>,
+    /// Set if another program queries the members.
+    pub relay: Option<Relay>,
     /// Whether the peer ports can be reached, too.
     pub reaches_peers: bool,
     /// A strict verifier, which is used for the report even if verification is skipped.
@@ -140,12 +140,13 @@ impl Prober {
             dialer: access
                 .dialer()?
                 .with_silent_ports(access.settings.silent_ports.clone()),
-            etcdctl: access.etcdctl.clone(),
+            relay: access.relay.clone(),
             // A port-forward ends at the pod's loopback address, where the peer port does not listen.
-            reaches_peers: !matches!(
-                access.report.via,
-                Via::ApiPortforward | Via::ApiExec | Via::ApiHelper
-            ),
+            reaches_peers: access.relay.is_none()
+                && !matches!(
+                    access.report.via,
+                    Via::ApiPortforward | Via::ApiExec | Via::ApiHelper
+                ),
             verifier: net::server_verifier(&strict)?,
             skips_verification: access.tls.insecure,
             call_timeout: access.settings.command_timeout,
@@ -155,13 +156,16 @@ impl Prober {
 
     /// Reads only the metrics of the member at `endpoint`, on a new connection.
     pub async fn sample_metrics(&self, endpoint: &Endpoint) -> Result<MetricSample, EtcdError> {
-        let stream = match &self.etcdctl {
-            Some(etcdctl) => {
+        let stream = match &self.relay {
+            Some(relay) => {
                 let no_route = |why| EtcdError::NoRoute {
                     endpoint: endpoint.to_string(),
                     why,
                 };
-                etcdctl.metrics_stream(endpoint).await.map_err(no_route)?.0
+                let pods = relay
+                    .pods()
+                    .ok_or_else(|| no_route("talosctl reports no metrics".to_owned()))?;
+                pods.metrics_stream(endpoint).await.map_err(no_route)?.0
             }
             None => self.dialer.open_stream(endpoint, /* h2 */ false).await?,
         };
@@ -180,8 +184,8 @@ impl Prober {
         endpoint: Endpoint,
         notify: impl FnOnce(GrpcSummary),
     ) -> EndpointProbes {
-        if let Some(etcdctl) = &self.etcdctl {
-            return self.probe_in_pod(etcdctl, endpoint, notify).await;
+        if let Some(relay) = &self.relay {
+            return self.probe_through(relay, endpoint, notify).await;
         }
         let (no_quorum_sender, no_quorum) = oneshot::channel();
         let grpc = async {
@@ -257,8 +261,8 @@ impl Prober {
 
     /// Queries the HashKV at `revision` of a member that has responded.
     pub async fn hash(&self, response: &GrpcSummary, revision: i64) -> Probe<HashKv> {
-        match (&self.etcdctl, &response.client) {
-            (Some(etcdctl), _) => etcdctl.hash(&response.endpoint, revision).await,
+        match (&self.relay, &response.client) {
+            (Some(relay), _) => relay.hash(&response.endpoint, revision).await,
             (None, Some(client)) => {
                 let seconds =
                     (response.bytes_in_use / HASHED_BYTES_PER_SECOND).clamp(0, MAX_HASH_SECONDS);

@@ -100,7 +100,7 @@ pub fn choose(
     let is_outnumbered = processes.iter().filter(is_omitted).count() >= cached.len();
     let is_incomplete = configured.members.len() > cached.len() && is_outnumbered;
     if cached.is_empty() || is_incomplete {
-        return configured;
+        return from_talos_nodes(probes, processes).unwrap_or(configured);
     }
     ReferenceList {
         cluster_id: None,
@@ -219,6 +219,33 @@ fn term(probes: &EndpointProbes) -> Option<u64> {
 fn sorted(mut members: Vec<ListedMember>) -> Vec<ListedMember> {
     members.sort_by_key(ListedMember::label);
     members
+}
+
+/// On Talos, `--initial-cluster` lists only the nodes that joined earlier, or none after a restart. Each
+/// control-plane node is probed, and is meant to be a member.
+fn from_talos_nodes(
+    probes: &[EndpointProbes],
+    processes: &[ProcessObservation],
+) -> Option<ReferenceList> {
+    let running = processes.iter().find(|it| {
+        it.kind == model::ProcessKind::TalosService && it.state == ProcessState::Running
+    })?;
+    let mut entries = Vec::new();
+    for host in probes.iter().map(|it| &it.endpoint.host) {
+        let node = format!("talos://{host}");
+        let config = processes.iter().find(|it| it.seen_on == node);
+        let setting = |flag| config.and_then(|it| it.config.get(flag));
+        let usual = format!("https://{}:2380", model::url::bracket_ipv6(host));
+        for url in setting("initial-advertise-peer-urls")
+            .unwrap_or(&usual)
+            .split(',')
+        {
+            entries.push(format!("{}={url}", setting("name").unwrap_or(host)));
+        }
+    }
+    let mut complete = running.clone();
+    (complete.config.flags).insert("initial-cluster".to_owned(), entries.join(","));
+    Some(from_configuration(&[processes, &[complete]].concat()))
 }
 
 /// Builds a list from the longest `--initial-cluster` of the processes, with the ids that etcd derives from

@@ -16,6 +16,7 @@ use top::{Report, Source, Tally};
 use super::estimate;
 use super::member::MemberReader;
 use super::scan;
+use crate::access::Relay;
 use crate::access::{Origin, Settings, kube_options, open};
 use crate::observe::{ObserveOptions, observe};
 
@@ -33,9 +34,10 @@ pub fn read_cluster(
             settings.endpoints_origin,
             settings.docker_origin,
             settings.ssh_origin,
+            settings.talos_origin,
         ];
         let mut may_fall_back = settings.via.is_none()
-            && origins == [Origin::Unset; 3]
+            && origins == [Origin::Unset; 4]
             && !settings.kube.selection().is_hosted();
         let error = match from_member(&settings, sample, progress, &mut may_fall_back).await {
             Err(error) if may_fall_back && error.kind() != Kind::Usage => error,
@@ -77,7 +79,7 @@ async fn from_member(
     // The etcd on this machine need not belong to the kubeconfig's cluster.
     *may_fall_back &= access.report.via != Via::Local;
     let context = context_that_was_read(settings, access.report.via);
-    let (dialer, etcdctl) = (access.dialer()?, access.etcdctl.clone());
+    let (dialer, relay) = (access.dialer()?, access.relay.clone());
     let login = access.login.clone();
     let options = ObserveOptions {
         without_hash: true,
@@ -100,8 +102,17 @@ async fn from_member(
         }
         Ok::<_, ShownError>(client)
     };
-    let mut member = match etcdctl {
-        Some(etcdctl) => MemberReader::Etcdctl(etcdctl, endpoint.clone()),
+    let mut member = match relay {
+        Some(Relay::Talosctl(talos)) => {
+            let (_directory, path) = talos.snapshot(&endpoint).await?;
+            report.notes.push(
+                "This is a snapshot, because only talosctl reaches etcd. Rates are unknown."
+                    .to_owned(),
+            );
+            return top::tally_database(&path, report)
+                .map_err(|error| ShownError::unknown("cannot read the snapshot").caused_by(error));
+        }
+        Some(Relay::Etcdctl(etcdctl)) => MemberReader::Etcdctl(etcdctl, endpoint.clone()),
         None => MemberReader::Grpc(Box::new(connect(&dialer).await?)),
     };
     let mut length_client = None;

@@ -415,17 +415,13 @@ fn kops_empties_the_volume_of_the_member() {
 }
 
 #[test]
-fn talos_resets_only_the_broken_machine() {
-    let steps = [
-        "erases all of /var on talos-cp-2",
-        "talosctl --nodes 10.0.0.3 etcd snapshot",
-        "talosctl --nodes 10.0.0.3 etcd remove-member a100000000000002",
-        "talosctl --nodes 10.0.0.2 reset",
-    ];
-    assert_steps(
-        &advice(discover_fixture("talos-1.34"), Distribution::Talos),
-        &steps,
+fn talos_leaves_the_reset_to_a_repair_that_reads_the_nodes() {
+    let advice = advice(discover_fixture("talos-1.34"), Distribution::Talos);
+    assert!(
+        advice.contains("etcd-replace repair") && advice.contains("--via talos"),
+        "{advice}"
     );
+    assert!(!advice.contains("talosctl"), "{advice}");
 }
 
 #[test]

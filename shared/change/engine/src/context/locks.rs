@@ -43,7 +43,7 @@ impl Context {
 
     /// An unreadable lock counts as free here, because [`Self::lock`] still has to acquire it.
     pub async fn read_lock(&mut self) {
-        if self.cluster.etcdctl().is_none() {
+        if self.cluster.relay().is_none() {
             let holder = self.cluster.lock_holder(&self.observation).await;
             let run = &self.lock_holder.run;
             self.foreign_lock = holder.unwrap_or_default().filter(|it| it.run != *run);
@@ -223,7 +223,7 @@ impl Context {
         };
         node.clear_cache();
         let view = node.observe().await?;
-        if view.data.in_container_layer {
+        if view.data.in_container_layer || view.reset.is_some() {
             return Ok(Some(self.lock_holder.clone()));
         }
         // A file that could not be read must not be taken for a missing one.

@@ -5,6 +5,7 @@
 
 use async_trait::async_trait;
 use base::error::ShownError;
+use cluster::access::Relay;
 use cluster::target;
 use diagnosis::view::{ClusterView, MemberView};
 use engine::journal::{Outcome, Run};
@@ -134,6 +135,15 @@ impl Defrag {
             space: MemberDiskSpace::measure(&context, observation, member).await,
         }))
         .await;
+        if let Some(Relay::Talosctl(talos)) = context.cluster.relay()
+            && talos.cluster.talosctl.config.role < model::TalosRole::Operator
+            && !selected.is_empty()
+        {
+            return Err(talos
+                .cluster
+                .talosctl
+                .lacks_role("defragment a member", model::TalosRole::Operator));
+        }
         let mut initial_voters = Vec::new();
         if observation.has_current_list() {
             initial_voters.extend(view.voters().map(|it| (it.id(), it.label().to_owned())));
@@ -192,7 +202,12 @@ impl Defrag {
 
     /// Whether requests use the pods' etcdctl, which can neither hold the lock nor send a snapshot.
     pub(super) fn uses_etcdctl(&self) -> bool {
-        self.context.cluster.etcdctl().is_some()
+        matches!(self.context.cluster.relay(), Some(Relay::Etcdctl(_)))
+    }
+
+    /// talosctl can send a snapshot, but cannot lock, compact, write or compare.
+    pub(super) fn uses_talosctl(&self) -> bool {
+        matches!(self.context.cluster.relay(), Some(Relay::Talosctl(_)))
     }
 
     pub(super) async fn recheck_space(&self, members: &[SelectedMember]) -> Result<(), Failure> {
@@ -228,7 +243,7 @@ async fn connect_for_quota(
 ) -> Result<(Cluster, Observation), ShownError> {
     let cluster = environment.cluster().without_helper_pod();
     let mut observation = cluster.observe_without_hashes().await?;
-    if cluster.etcdctl().is_none() && !ClusterView::new(&observation).has_nospace_alarm() {
+    if cluster.relay().is_none() && !ClusterView::new(&observation).has_nospace_alarm() {
         observation = cluster.observe_members(/* with_hashes */ true).await?;
     }
     Ok((cluster, observation))
@@ -250,7 +265,7 @@ async fn connect(
         return Ok((cluster, observation));
     }
     // Observe again with hashes, because nothing may be written to members whose data differs.
-    if cluster.etcdctl().is_none() {
+    if !matches!(cluster.relay(), Some(Relay::Etcdctl(_))) {
         let observation = cluster.observe_members(/* with_hashes */ true).await?;
         return Ok((cluster, observation));
     }
@@ -286,21 +301,23 @@ impl Operation for Defrag {
         }
         let effect = "Check every member. This changes nothing.".to_owned();
         steps.push(Box::new(Observe { effect }));
-        if !self.uses_etcdctl() {
+        if self.context.cluster.relay().is_none() {
             steps.push(Box::new(Lock { data_dir: None }));
+        }
+        if !self.uses_etcdctl() {
             steps.push(Box::new(Snapshot {
                 stamp: self.snapshot_stamp.clone(),
             }));
         }
         steps.push(Box::new(Analyze));
-        if !self.resumes_quota_change {
+        if !self.resumes_quota_change && !self.uses_talosctl() {
             steps.push(Box::new(Compact));
         }
         for (position, member) in self.selected.iter().enumerate() {
             // The members are sorted with the leader last.
             let may_lead = position + 1 == self.selected.len();
             // In a quota change, `Defragment` and `RaiseQuota` move the leadership themselves.
-            if may_lead && !self.raises_quota() {
+            if may_lead && !self.raises_quota() && !self.uses_talosctl() {
                 let from = Some(member.id);
                 steps.push(Box::new(MoveLeader { from }));
             }

@@ -117,7 +117,7 @@ impl Defrag {
 
     pub(super) async fn move_leader_from(&mut self, id: MemberId) -> Result<(), Failure> {
         let transfer = MoveLeader { from: Some(id) };
-        match transfer.is_done(self) {
+        match transfer.is_done(self) || self.uses_talosctl() {
             true => Ok(()),
             false => transfer.run(self).await,
         }

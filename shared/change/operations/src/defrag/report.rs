@@ -116,6 +116,9 @@ impl Defrag {
         if has_selection && view.quorum.voters < 3 && !self.raises_quota() {
             notes.push("With fewer than three voting members, the cluster serves nothing during each pause.".to_owned());
         }
+        if has_selection && self.uses_talosctl() {
+            notes.push("Only talosctl reaches the members, so no lock is held, no old revision is discarded, the leader is not moved and the data is not compared.".to_owned());
+        }
         if has_selection && self.uses_etcdctl() {
             notes.push("No snapshot is taken and no lock is held in etcd, because only the pods' etcdctl can reach the members. To get a snapshot, add `--ssh` or a client certificate.".to_owned());
         }

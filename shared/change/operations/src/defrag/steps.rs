@@ -184,6 +184,13 @@ fn refuse_if_near_quota(defrag: &Defrag) -> Result<(), Failure> {
         .context
         .view()
         .over_quota_refusal(named_member, contents);
+    let refusal = refusal.map(|refusal| match defrag.uses_talosctl() {
+        true => {
+            let remedy = "talosctl cannot discard old revisions. Run `defrag` with the role os:admin from a machine that reaches port 2379, or raise `quota-backend-bytes` in the machine configuration.";
+            planner::Refusal::new(refusal.id, refusal.sentence, remedy)
+        }
+        false => refusal,
+    });
     refusal.map_or(Ok(()), refuse)
 }
 
@@ -226,6 +233,10 @@ impl Step<Defrag> for Verify {
     }
 
     fn describe(&self, defrag: &Defrag) -> StepText {
+        if defrag.uses_talosctl() {
+            let command = defrag.candidate().etcdctl("endpoint status");
+            return StepText::new("Check that all members are healthy.", [command]);
+        }
         let effect = "Test a write, and check that all members hold the same data.";
         let command = defrag.candidate().etcdctl("endpoint hashkv --cluster");
         StepText::new(effect, [command])
@@ -237,7 +248,10 @@ impl Step<Defrag> for Verify {
         let mut retry = Retry::for_seconds(COMPARE_SECONDS);
         loop {
             defrag.context.observe(/* with_hashes */ true).await?;
-            if !defrag.candidate().should_compare_again() || !retry.next_attempt() {
+            if defrag.uses_talosctl()
+                || !defrag.candidate().should_compare_again()
+                || !retry.next_attempt()
+            {
                 break;
             }
             defrag.context.pause().await?;

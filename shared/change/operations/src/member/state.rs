@@ -282,7 +282,8 @@ impl TargetState {
                     .comparison
                     .as_ref()
                     .is_some_and(|it| it.judgement.start_hazard.is_some());
-                self.data_matches_entry()
+                // Talos adds an entry of its own, and cannot while another has its address.
+                (self.data_matches_entry() || self.node.reset.is_some())
                     && (self.node.runtime != RuntimeState::Running || is_unfit)
             }
         };
@@ -362,6 +363,9 @@ impl TargetState {
     pub(crate) fn has_join_settings(&self) -> bool {
         if self.node.joins_separately {
             return self.data_matches_entry();
+        }
+        if self.node.reset.is_some() {
+            return true;
         }
         let sorted_peers = |text: &str| {
             let mut peers: Vec<String> = text.split(',').map(|p| p.trim().to_owned()).collect();

@@ -3,6 +3,7 @@
 //! Lists and checks a member's database and WAL, for a recovery or before they are set aside. The check
 //! runs on the member's node if possible, and otherwise on copies on this machine.
 
+use cli::system::ScratchDirectory;
 use machine::queries::{ReadHistory, SummariseMember};
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +11,7 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
-use cli::system::{Lock, create_private_dir, private_file};
+use cli::system::create_private_dir;
 use cluster::data::StoredData;
 use engine::Context;
 use etcd_files::contents::Location;
@@ -25,46 +26,6 @@ use model::{ListedMember, MemberId};
 use recovery::AppliedState;
 
 use super::workspace::Workspace;
-
-const COPIES_PREFIX: &str = ".recover-copies-";
-
-/// A private local directory for copied files. It is removed on drop or, after a kill, by the next
-/// `create`.
-pub(crate) struct CopyDirectory {
-    pub path: PathBuf,
-    lock: Option<Lock>,
-}
-
-impl CopyDirectory {
-    pub fn create(parent: &Path, token: &str) -> Result<Self, ShownError> {
-        let lock = |directory: &Path, is_new| {
-            let path = directory.join("lock");
-            let file = private_file().write(true).create(is_new).open(&path)?;
-            Lock::try_acquire(&path, &file)
-        };
-        for entry in fs::read_dir(parent).into_iter().flatten().flatten() {
-            let name = entry.file_name();
-            let is_copy_directory = name.to_string_lossy().starts_with(COPIES_PREFIX);
-            // If its lock can be taken, the process that created the directory has ended.
-            if is_copy_directory && matches!(lock(&entry.path(), /* is_new */ false), Ok(Some(_))) {
-                let _ = fs::remove_dir_all(entry.path());
-            }
-        }
-        let path = parent.join(format!("{COPIES_PREFIX}{token}"));
-        let lock = create_private_dir(&path).and_then(|()| lock(&path, /* is_new */ true));
-        Ok(Self {
-            lock: lock.map_err(local_error(&path))?,
-            path,
-        })
-    }
-}
-
-impl Drop for CopyDirectory {
-    fn drop(&mut self) {
-        self.lock = None;
-        let _ = fs::remove_dir_all(&self.path);
-    }
-}
 
 /// A member's files, by their paths below `member/`.
 pub(crate) type Listing = BTreeMap<String, ListedFile>;
@@ -405,7 +366,7 @@ pub(crate) async fn append_checksum(path: &Path) -> Result<(), ShownError> {
 pub(crate) async fn read_history(
     context: &Context,
     workspace: &Workspace,
-    copies: &CopyDirectory,
+    copies: &ScratchDirectory,
 ) -> Result<Option<WalHistory>, ShownError> {
     let wal_dir = workspace.paths.wal().into();
     match workspace.ask(ReadHistory { wal_dir }).await? {

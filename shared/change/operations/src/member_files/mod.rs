@@ -7,4 +7,5 @@ pub mod files;
 mod inspect;
 pub mod losses;
 pub(crate) mod other_data;
+pub mod saved_copy;
 pub mod workspace;

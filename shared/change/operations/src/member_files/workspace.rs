@@ -33,6 +33,8 @@ pub(crate) enum Host {
     Container,
     /// An ephemeral container, with the user and the network of the member's pod.
     Pod,
+    /// This machine, which also has the scratch directory, because a Talos node runs no program of ours.
+    Workstation,
 }
 
 /// Access to one member's files on its node.
@@ -112,7 +114,23 @@ impl Workspace {
         result.map_err(|error| self.error(&format!("run `{}`", command.words().join(" ")), error))
     }
 
+    pub async fn mkdir(&self, path: &str) -> Result<(), ShownError> {
+        match self.host {
+            Host::Workstation => {
+                cli::system::create_private_dir(path.as_ref()).map_err(local_error(path.as_ref()))
+            }
+            _ => self.run_helper(Command::mkdir(path)).await,
+        }
+    }
+
     pub(crate) async fn remove_scratch(&self) -> Result<(), ShownError> {
+        if self.host == Host::Workstation {
+            let path = Path::new(&self.scratch_dir);
+            return match path.exists() {
+                true => std::fs::remove_dir_all(path).map_err(local_error(path)),
+                false => Ok(()),
+            };
+        }
         if let Some(directory) = &self.wal_scratch_dir {
             self.run_helper(Command::remove_aside(directory)).await?;
         }
@@ -167,6 +185,15 @@ impl Workspace {
     }
 
     pub async fn append(&self, to: &str, bytes: &[u8]) -> Result<(), ShownError> {
+        if self.host == Host::Workstation {
+            let file = cli::system::private_file()
+                .append(true)
+                .create(true)
+                .open(to);
+            return file
+                .and_then(|mut it| it.write_all(bytes))
+                .map_err(local_error(to.as_ref()));
+        }
         let result = with_io_timeout(self.machine.call(&Command::append(to, bytes)))
             .await
             .map(drop);
@@ -222,6 +249,9 @@ impl Workspace {
         to: &str,
         progress: &ProgressBar,
     ) -> Result<(), ShownError> {
+        if self.host == Host::Workstation {
+            return self.relay(self, from, size, to, progress).await;
+        }
         // Even and odd parts are copied concurrently, so that one is written while the other is synced.
         let every_other_part = async |start: u64| {
             for offset in (start..size).step_by(2 * COPY_PART_BYTES as usize) {

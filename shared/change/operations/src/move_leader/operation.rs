@@ -172,7 +172,7 @@ impl LeadershipTransfer {
 
 /// The lock cannot be held if etcd is only reached by running etcdctl in its pods.
 fn supports_lock(context: &Context) -> bool {
-    context.cluster.etcdctl().is_none()
+    context.cluster.relay().is_none()
 }
 
 fn unfinished_transfers(context: &Context) -> Result<Vec<Run>, ShownError> {
@@ -347,6 +347,20 @@ impl ClusterOperation for LeadershipTransfer {
             .view()
             .leadership_blocker(self.successor().as_ref());
         let mut refusals = Vec::from_iter(blocker);
+        if let Some(limit) = self
+            .context
+            .observation
+            .access
+            .talos
+            .as_ref()
+            .and_then(|it| it.limit.as_ref())
+        {
+            let sentence = format!(
+                "talosctl would give the leadership to any member, healthy or not, and {limit}"
+            );
+            let remedy = "Use the role os:admin, from a machine that reaches port 2379.";
+            refusals.push(Refusal::new(RefusalId::NotPermitted, sentence, remedy));
+        }
         if self.has_work
             && let Some(holder) = &self.context.foreign_lock
         {

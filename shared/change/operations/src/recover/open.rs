@@ -5,6 +5,7 @@
 use std::rc::Rc;
 
 use base::error::ShownError;
+use cli::system::ScratchDirectory;
 use cluster::access::Settings;
 use cluster::access::args::DockerHostArg;
 use diagnosis::view::FileComparison;
@@ -20,7 +21,7 @@ use super::build::programs::Programs;
 use super::evidence::member::Member;
 use super::record::{Choices, MemberRecord, Record};
 use super::source::plan::Plan;
-use crate::member_files::files::CopyDirectory;
+
 use crate::restart::Comparison;
 
 impl Recovery {
@@ -173,11 +174,10 @@ impl Recovery {
     }
 
     fn new(context: Context, record: Record) -> Result<Self, ShownError> {
+        let parent = context.options.snapshot_dir();
         Ok(Self {
-            copy_directory: CopyDirectory::create(
-                &context.options.snapshot_dir(),
-                &context.lock_holder.token,
-            )?,
+            copy_directory: ScratchDirectory::create(&parent)
+                .map_err(crate::member_files::files::local_error(&parent))?,
             resumed_in: context.has_begun().then_some(record.step),
             members: Vec::new(),
             full_comparisons: Vec::new(),

@@ -8,6 +8,8 @@
 
 use async_trait::async_trait;
 use base::error::ShownError;
+use base::plugin::Plugin;
+use cli::system::ScratchDirectory;
 use engine::journal::Outcome;
 use engine::{Context, Failure, Operation, Report, Step, StepId, StepText, Steps, Summary};
 use etcd_files::DatabaseSummary;
@@ -22,7 +24,6 @@ use super::evidence::records::FullComparison;
 use super::gate::Gate;
 use super::record::{Record, RestoreSettings};
 use super::source::plan::{Plan, rejoins};
-use crate::member_files::files::CopyDirectory;
 
 pub struct Recovery {
     pub(super) context: Context,
@@ -32,7 +33,7 @@ pub struct Recovery {
     /// Members are only ever appended, because `record` refers to them by position.
     pub(super) members: Vec<Member>,
     pub(super) full_comparisons: Vec<FullComparison>,
-    pub(super) copy_directory: CopyDirectory,
+    pub(super) copy_directory: ScratchDirectory,
     /// The `--snapshot` file, once `check_snapshot` has found it sound.
     pub(super) snapshot_summary: Option<DatabaseSummary>,
     /// Set if the log of the `--source` member begins with a restore of that file.
@@ -69,6 +70,12 @@ impl Operation for Recovery {
         if !self.plan.refusals.is_empty() {
             return Vec::new();
         }
+        if self.is_on_talos() {
+            let is_repeated = self.resumed_in.is_some_and(|it| it < StepId::Swap);
+            let stages = is_repeated.then_some(Reobserve).into_iter();
+            let stages = stages.chain([Choose, Replay, Restore, Swap, Start]);
+            return stages.map(|it| Box::new(it) as _).collect();
+        }
         let mut stages = vec![Lock, Stop, Choose, Replay, Restore, Swap, Start];
         if self.resumed_in.is_some() {
             stages.insert(0, Reobserve);
@@ -101,6 +108,9 @@ impl Operation for Recovery {
     }
 
     fn rollback_refusal(&self) -> Option<Refusal> {
+        if self.is_on_talos() {
+            return self.reset_refusal().or(self.too_late_refusal());
+        }
         let refusal = self.too_late_refusal()?;
         // Do not refuse yet if `Start` was interrupted. `roll_back` then reads the new cluster's WAL, and
         // refuses unless it shows that nothing was written.
@@ -114,7 +124,11 @@ impl Operation for Recovery {
         // Find the nodes whose lock this run has lost. The rollback skips them.
         let with_lost_lock: Vec<_> = self
             .reached_nodes()
-            .filter(|(_, node)| self.record.step > StepId::Lock && !self.has_locked(node))
+            .filter(|(_, node)| {
+                self.record.step > StepId::Lock
+                    && !self.has_locked(node)
+                    && node.view.reset.is_none()
+            })
             .map(|(position, _)| &self.members[position])
             .filter(|member| member.record.was_reached_at_lock())
             .map(|member| member.name().to_owned())
@@ -130,6 +144,21 @@ impl Operation for Recovery {
             return Ok((Outcome::ClosedIncomplete, sentence));
         }
         let sentence = match changed_by_others.is_empty() {
+            // A node that was reset and bootstrapped again can have the same ids, and a higher revision.
+            true if self.is_on_talos() && self.record.prepared.is_some() => format!(
+                "withdrawn: this recovery changed no node, and cannot undo a reset. If you ran one, keep \
+                 its files in {:?}, and see whether the cluster lacks any of the data:\n  {}",
+                self.context.options.snapshot_dir(),
+                Plugin::Health.line_with(
+                    &format!(
+                        "diff {}",
+                        base::shell::quote(
+                            &self.record.recovered_data()?.snapshot.to_string_lossy()
+                        )
+                    ),
+                    &self.context.options.access_flags
+                )
+            ),
             true => "rolled back: the members have their old data and settings again".to_owned(),
             false => format!(
                 "rolled back, except for the data of {}, which was changed outside this run. \
@@ -219,6 +248,9 @@ impl Step<Recovery> for Stage {
     fn describe(&self, recovery: &Recovery) -> StepText {
         let first = recovery.first_member().name();
         let effect = match self {
+            Self::Restore if recovery.is_on_talos() => "Give it a higher revision, so that clients reload their data, and verify it.".to_owned(),
+            Self::Swap if recovery.is_on_talos() => format!("Save every member's files on this machine. Print the commands that reset the nodes, and later the one that bootstraps {first}. You run them, and continue after each. After a reset, there is no rollback."),
+            Self::Start if recovery.is_on_talos() => "Wait until the nodes have joined, and compare their data.".to_owned(),
             Self::Reobserve => "Check what has changed since the interruption.".to_owned(),
             Self::Lock => "Lock every reachable node, and save its configuration.".to_owned(),
             Self::Stop if diagnosis::view::has_quorum(&recovery.context.observation) => "Save a snapshot of the working cluster. Then stop every reachable member and keep it from restarting.".to_owned(),
@@ -255,7 +287,19 @@ Self::Stop => "Stop every reachable member and keep it from restarting.".to_owne
     }
 
     async fn run(&self, recovery: &mut Recovery) -> Result<(), Failure> {
+        let prepared = recovery
+            .record
+            .prepared
+            .clone()
+            .filter(|_| recovery.is_on_talos());
         match self {
+            Self::Choose if recovery.is_on_talos() => {
+                Box::pin(recovery.check_still_down()).await?;
+                recovery.choose_source_again().await
+            }
+            Self::Restore if recovery.is_on_talos() => Box::pin(recovery.prepare_bootstrap()).await,
+            Self::Swap if let Some(it) = &prepared => Box::pin(recovery.await_bootstrap(it)).await,
+            Self::Start if let Some(it) = &prepared => Box::pin(recovery.await_members(it)).await,
             Self::Reobserve => recovery.reobserve().await,
             Self::Lock => recovery.lock().await,
             Self::Stop => recovery.stop().await,

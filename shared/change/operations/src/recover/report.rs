@@ -45,6 +45,9 @@ impl Recovery {
         // An empty title hides the plan, which has nothing to show until the files have been read.
         let title = match &cluster {
             _ if plan.candidates.is_empty() => String::new(),
+            Some(id) if self.is_on_talos() => {
+                format!("recover cluster {id}, for which you reset every control-plane node")
+            }
             Some(id) => format!("stop every member and recover cluster {id}"),
             None => "stop every member and recover this cluster".to_owned(),
         };
@@ -119,7 +122,7 @@ impl Recovery {
         // RKE2 and k3s give a member a new name when it joins, so name its node.
         for name in members
             .iter_mut()
-            .filter(|_| self.record.prepared.is_some())
+            .filter(|_| self.record.prepared.is_some() && !self.is_on_talos())
         {
             *name = name.rsplit_once('-').map_or(*name, |(node, _)| node);
         }
@@ -140,6 +143,15 @@ impl Recovery {
             let stamp = &self.record.stamp;
             old_data +=
                 &format!("; a separate log is at its old path, with the suffix .before-{stamp}");
+        }
+        if self.is_on_talos() {
+            let saved = self
+                .context
+                .run()
+                .set_aside
+                .into_iter()
+                .map(|(_, path)| path);
+            old_data = format!("on this machine, in {}", Vec::from_iter(saved).join(", "));
         }
         let kubernetes = self.record.kubernetes.clone().unwrap_or_default();
         let schema = "kubectl-etcd/recover-report/v1";
@@ -191,14 +203,22 @@ impl Recovery {
             .node
             .iter()
             .flat_map(|it| &it.view.data.set_aside);
-        self.record.prepared.is_some() && !set_aside.any(|path| path.ends_with(&self.record.stamp))
+        self.record.prepared.is_some()
+            && !self.is_on_talos()
+            && !set_aside.any(|path| path.ends_with(&self.record.stamp))
     }
 
     /// `left_out` names the old members that did not join.
     fn next_steps(&self, members: &[&str], left_out: &[&str], loss: &Loss) -> Vec<String> {
         // `repair` prints these after its later steps, so they must stay true when a member has joined since.
         let mut next = Vec::new();
-        if !left_out.is_empty() {
+        if !left_out.is_empty() && self.is_on_talos() {
+            next.push(format!(
+                "The recovery left out these, which have not joined: {}. Once their nodes answer, run:\n  {}",
+                left_out.join(", "),
+                self.context.options.command("repair")
+            ));
+        } else if !left_out.is_empty() {
             next.push(format!(
                 "The recovery left out these, which must not start with their old data: {}. To join one \
                  that is still out, or a new machine that has its etcd definition and certificates:\n  {}",
@@ -233,6 +253,13 @@ impl Recovery {
             && !remaining.iter().any(|it| it.0.contains("agents"))
         {
             next.push("On Kubernetes, restart the kubelets so that they stop pods which the restored data does not contain.".to_owned());
+        }
+        if self.is_on_talos() {
+            next.extend(crate::member_files::saved_copy::deletion_advice(
+                &self.context,
+                Some(self.bootstrap_file()),
+            ));
+            return next;
         }
         let cleanups = members
             .iter()

@@ -226,7 +226,7 @@ impl Step<Replacement> for Wait {
         let state = &replacement.state;
         let mut commands = Vec::new();
         let mut effect = "Wait until the new member has started and received the data.".to_owned();
-        if replacement.candidate().adds_learner() {
+        if replacement.candidate().adds_learner() && state.node.reset.is_none() {
             effect.push_str(
                 " Then compare that data with the leader's, and promote it to a voting member.",
             );

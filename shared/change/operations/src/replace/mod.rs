@@ -9,6 +9,7 @@ mod operation;
 pub mod promote;
 mod publish;
 mod report;
+mod reset;
 mod rollback;
 mod same_data;
 pub mod start;

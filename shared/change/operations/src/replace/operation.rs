@@ -17,6 +17,7 @@ use model::MemberId;
 use planner::Refusal;
 
 use super::join::{Add, Recreate, Wait};
+use super::reset::{AwaitReset, SaveFiles};
 use super::same_data::Mismatch;
 use super::verify::Verify;
 use crate::member::refusals;
@@ -61,12 +62,13 @@ impl Operation for Replacement {
 
     fn steps(&self) -> Steps<Self> {
         let node = || Rc::clone(&self.node);
-        vec![
+        let is_reset = self.state.node.reset.is_some();
+        let mut steps: Steps<Self> = vec![
             Box::new(Observe {
                 effect: self.describe_checks(),
             }),
             Box::new(Lock {
-                data_dir: Some(self.state.node.data.data_dir.clone()),
+                data_dir: (!is_reset).then(|| self.state.node.data.data_dir.clone()),
             }),
             Box::new(MoveLeader {
                 from: self.state.id_to_remove(),
@@ -74,20 +76,31 @@ impl Operation for Replacement {
             Box::new(Snapshot {
                 stamp: self.snapshot_stamp.clone(),
             }),
-            Box::new(Save { node: node() }),
-            Box::new(Stop { node: node() }),
-            Box::new(RemoveMembers {
-                earlier_stop: Some(Stop { node: node() }),
-            }),
-            Box::new(SetAside {
-                node: node(),
-                stamp: self.context.run().stamp,
-            }),
-            Box::new(Add),
-            Box::new(Recreate),
-            Box::new(Wait),
-            Box::new(Verify),
-        ]
+        ];
+        let change: Steps<Self> = match is_reset {
+            true => vec![
+                Box::new(SaveFiles),
+                Box::new(RemoveMembers { earlier_stop: None }),
+                Box::new(AwaitReset),
+            ],
+            false => vec![
+                Box::new(Save { node: node() }),
+                Box::new(Stop { node: node() }),
+                Box::new(RemoveMembers {
+                    earlier_stop: Some(Stop { node: node() }),
+                }),
+                Box::new(SetAside {
+                    node: node(),
+                    stamp: self.context.run().stamp,
+                }),
+                Box::new(Add),
+                Box::new(Recreate),
+            ],
+        };
+        steps.extend(change);
+        steps.push(Box::new(Wait));
+        steps.push(Box::new(Verify));
+        steps
     }
 
     /// Saves the old member's definition in the local journal if it is not there yet. That is the case if the

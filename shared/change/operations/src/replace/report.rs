@@ -152,9 +152,11 @@ impl Replacement {
                 .push(("id", format!("{}, before {old}", new.id)));
         }
         for (_, path) in &run.set_aside {
-            report
-                .facts
-                .push(("old data", format!("{path} in {}", state.node.place)));
+            let place = match state.node.reset {
+                Some(_) => "on this machine".to_owned(),
+                None => format!("in {}", state.node.place),
+            };
+            report.facts.push(("old data", format!("{path} {place}")));
         }
         report
             .facts
@@ -164,10 +166,13 @@ impl Replacement {
             Some(Err(status)) => report.warnings.push(status),
             None => {}
         }
-        report.next.push(format!(
-            "To delete the old data once you no longer need it:\n  {}",
-            options.cleanup_command(name)
-        ));
+        report.next.extend(match state.node.reset {
+            Some(_) => crate::member_files::saved_copy::deletion_advice(&self.context, None),
+            None => Some(format!(
+                "To delete the old data once you no longer need it:\n  {}",
+                options.cleanup_command(name)
+            )),
+        });
         report.next.extend(crate::undelete::return_commands(
             &self.context,
             &state.observation,

@@ -24,10 +24,10 @@ pub(crate) use prepare::{Lock, MoveLeader, Observe, Save};
 #[cfg(test)]
 pub(crate) use retire::stale_alarms;
 pub(crate) use retire::{
-    RemoveMembers, SetAside, Stop, clear_removal, disarm_stale_alarms, remove_member,
-    request_removal,
+    RemoveMembers, SetAside, Stop, check_old_data, clear_removal, disarm_stale_alarms,
+    remove_member, request_removal,
 };
-pub(crate) use snapshot::{Snapshot, save_and_verify, save_snapshot};
+pub(crate) use snapshot::{Sender, Snapshot, save_and_verify, save_snapshot};
 pub(crate) use snapshot_space::check_space;
 
 /// How long a member may take to become healthy again, for example after an election.

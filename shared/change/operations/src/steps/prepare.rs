@@ -47,7 +47,7 @@ impl<O: ClusterOperation> Step<O> for Observe {
         operation.after_first_check()?;
         // A pod's etcdctl cannot take the lock in etcd, so no `Lock` step follows.
         let (context, candidate) = (operation.context(), operation.candidate());
-        if context.cluster.etcdctl().is_some() && candidate.view.has_nospace_alarm() {
+        if context.cluster.relay().is_some() && candidate.view.has_nospace_alarm() {
             crate::nodes::check_other_locks(context, &candidate).await?;
         }
         Ok(())

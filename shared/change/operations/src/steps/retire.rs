@@ -52,7 +52,7 @@ async fn observe_change_of(
 }
 
 /// Compares the member's data with the cluster's, and asks the gate.
-async fn check_old_data(operation: &mut impl MemberOperation) -> Result<Clearance, Failure> {
+pub async fn check_old_data(operation: &mut impl MemberOperation) -> Result<Clearance, Failure> {
     let (context, state) = operation.state_to_compare();
     state.compare_data_again(context).await?;
     let consent = if context.options.overrides(RefusalId::MoreDataThanHere) {

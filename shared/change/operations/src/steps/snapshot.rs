@@ -12,10 +12,12 @@ use base::error::ShownError;
 use base::plugin::Plugin;
 use base::shell::quote;
 use cli::system::{create_private_dir, create_private_file, sync_dir};
+use cluster::access::{Relay, TalosRelay};
 use cluster::backups::Job;
 use diagnosis::view::MemberView;
 use engine::journal::Event;
 use engine::{Context, Failure, Kind, Step, StepId, StepText, refuse};
+use etcd_api::Endpoint;
 use etcd_api::EtcdClient;
 
 use etcd_files::{DbReport, SnapshotSum, SnapshotVerifier, Verdict, check_streamed};
@@ -181,8 +183,8 @@ impl<O: ClusterOperation> Step<O> for Snapshot {
         operation.before_snapshot().await?;
         let from = source.label().to_owned();
 
-        let client = context.cluster.client(source.endpoint()).await;
-        let client = client.map_err(|error| transfer_refusal(&from, &error.into()))?;
+        let client = Sender::connect(context, source.endpoint()).await;
+        let client = client.map_err(|error| transfer_refusal(&from, &error))?;
         let saved = if let Some(rotation) = rotation {
             // Old files go now, because a run that fails at a later step must not add a file each time.
             let saved = save_and_verify(context, &client, &from, &rotation.partial).await?;
@@ -211,6 +213,24 @@ impl<O: ClusterOperation> Step<O> for Snapshot {
     }
 }
 
+/// The way to the member that sends a snapshot.
+pub enum Sender {
+    Client(Box<EtcdClient>),
+    Talos(Box<TalosRelay>, Endpoint),
+}
+
+impl Sender {
+    pub async fn connect(context: &Context, endpoint: &str) -> Result<Self, ShownError> {
+        Ok(match context.cluster.relay() {
+            Some(Relay::Talosctl(talos)) => Self::Talos(
+                Box::new(talos),
+                Endpoint::parse(endpoint, /* default_tls */ true)?,
+            ),
+            _ => Self::Client(Box::new(context.cluster.client(endpoint).await?)),
+        })
+    }
+}
+
 pub struct SavedSnapshot {
     pub sum: SnapshotSum,
     pub report: DbReport,
@@ -233,7 +253,7 @@ impl SavedSnapshot {
 /// Like [`save_and_verify`], and then renames `partial` to `path`.
 pub async fn save_snapshot(
     context: &Context,
-    client: &EtcdClient,
+    client: &Sender,
     from: &str,
     partial: &Path,
     path: &Path,
@@ -249,7 +269,7 @@ pub async fn save_snapshot(
 /// snapshot stays there, so that it can be examined.
 pub async fn save_and_verify(
     context: &Context,
-    client: &EtcdClient,
+    client: &Sender,
     from: &str,
     partial: &Path,
 ) -> Result<SavedSnapshot, Failure> {
@@ -280,11 +300,23 @@ pub async fn save_and_verify(
 }
 
 /// Streams a snapshot to the file `to`. The caller must check that the returned checksums match.
-async fn download(
-    context: &Context,
-    client: &EtcdClient,
-    to: &Path,
-) -> Result<SnapshotSum, Failure> {
+async fn download(context: &Context, sender: &Sender, to: &Path) -> Result<SnapshotSum, Failure> {
+    let client = match sender {
+        Sender::Client(client) => client,
+        Sender::Talos(talos, endpoint) => {
+            let (_directory, path) = talos.snapshot(endpoint).await?;
+            let unreadable = |error| unwritable_refusal(&path, &error);
+            let mut file = fs::File::open(&path).map_err(unreadable)?;
+            let mut remaining = file.metadata().map_err(unreadable)?.len();
+            return receive(context, to, async || {
+                let mut part = vec![0; remaining.min(MB) as usize];
+                io::Read::read_exact(&mut file, &mut part).map_err(unreadable)?;
+                remaining -= part.len() as u64;
+                Ok((!part.is_empty()).then_some((part, remaining)))
+            })
+            .await;
+        }
+    };
     if let Some(size) = size_to_compress(context, client).await {
         let compressed = async {
             let etcdctl = NodeEtcdctl::find(context, &client.endpoint().to_string())
@@ -398,12 +430,20 @@ pub(super) fn unwritable_refusal(path: &Path, error: &io::Error) -> Failure {
 }
 
 fn transfer_refusal(from: &str, error: &ShownError) -> Failure {
+    if error.kind() == base::error::Kind::Usage {
+        return error.clone().into();
+    }
     if error.message().contains("permission denied") {
         return Failure::Refused(vec![Refusal::not_permitted(error.message())]);
     }
     Failure::Refused(vec![Refusal::new(
         RefusalId::SnapshotFailed,
-        format!("the snapshot of \"{from}\" failed: {}", error.message()),
+        format!(
+            "the snapshot of \"{from}\" failed: {}",
+            [&[error.message().to_owned()], error.causes()]
+                .concat()
+                .join(": ")
+        ),
         "Check that member with `kubectl etcd-health`, then try again.",
     )])
 }

@@ -24,7 +24,7 @@ pub(crate) fn return_commands<'n>(
     node_of: impl Fn(&str) -> Option<&'n NodeView>,
 ) -> Option<String> {
     // No node has the volume of a StatefulSet at a known path, and its objects belong to another API server.
-    if observation.stateful_set().is_some() {
+    if observation.stateful_set().is_some() || observation.access.talos.is_some() {
         return None;
     }
     let flags = match observation.access.via {

@@ -49,7 +49,9 @@ impl<'a> Files<'a> {
 
     pub fn reaches_nodes(&self) -> bool {
         let settings = &self.environment.settings;
-        !settings.ssh.is_empty() || settings.via == Some(model::Via::Local)
+        !settings.ssh.is_empty()
+            || matches!(settings.via, Some(model::Via::Local | model::Via::Talos))
+            || settings.talos_origin != cluster::access::Origin::Unset
     }
 
     pub async fn cluster(&self) -> Result<Option<&RunningCluster>, ShownError> {

@@ -72,7 +72,10 @@ impl Candidate<'_> {
     /// Returns the distribution's own replacement procedure, or `None` if `managed_by` finds none.
     /// The caller must first check the blockers of a replacement, which apply to this one too.
     pub fn distribution_procedure(&self) -> Option<Remedy> {
-        let owner = self.managed_by()?;
+        // With full access, `repair` leads through the reset of a Talos node.
+        let owner = self
+            .managed_by()
+            .filter(|_| !self.view.observation.has_full_talos_access())?;
         if let Some(refusal) = self.view.exclusion_refusal() {
             return Some(refusal.to_remedy().first(format!(
                 "The member needs new data, but {}.",
@@ -85,7 +88,7 @@ impl Candidate<'_> {
             && let Some(peer) = self.most_advanced()
             && let Some(repair) = RepairContext::new(&self.view, member, peer)
         {
-            let procedures = owner.procedures().member_procedures()?;
+            let procedures = self.view.observation.procedures().member_procedures()?;
             return Some(procedures.replace_member(&repair).untested_on(owner.name()));
         }
         let name = owner.name();
@@ -108,7 +111,7 @@ impl Candidate<'_> {
             let is_managed = self.view.observation.has_cluster_api();
             return is_managed.then(|| cluster_api_refusal(machine));
         };
-        let procedures = owner.procedures().member_procedures()?;
+        let procedures = self.view.observation.procedures().member_procedures()?;
         Some(managed_list_refusal(
             owner.name(),
             procedures.remove_member(&repair),

@@ -91,7 +91,7 @@ impl ClusterView<'_> {
     fn direct_access(&self) -> Vec<String> {
         let mut flags = self.observation.access.flags.iter();
         let reaches_nodes = match self.observation.access.via {
-            Via::Ssh | Via::Docker => true,
+            Via::Ssh | Via::Docker | Via::Talos => true,
             // Local access reaches one node. Diverged members may each list one voter, yet span several.
             Via::Local if self.quorum.voters == 1 && !self.has_diverged() => true,
             _ => flags.any(|flag| flag.starts_with("--docker-host")),

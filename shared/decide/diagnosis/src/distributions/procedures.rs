@@ -174,7 +174,7 @@ impl HasProcedures for Distribution {
             Self::Operator => &operator::Operator,
             Self::Rke1 => &rke1::Rke1,
             Self::StatefulSet => &super::stateful_set::StatefulSet,
-            Self::Talos => &talos::Talos,
+            Self::Talos => &talos::TALOS,
             Self::K3s => &rancher::K3S,
             Self::Rke2 => &rancher::RKE2,
         }
@@ -183,6 +183,9 @@ impl HasProcedures for Distribution {
 
 impl HasProcedures for Observation {
     fn procedures(&self) -> &'static dyn Procedures {
+        if self.access.talos.as_ref().is_some_and(|it| it.is_omni) {
+            return &talos::OMNI;
+        }
         self.distribution()
             .map_or(&ManualInstallation, |it| it.procedures())
     }

@@ -19,8 +19,8 @@ pub struct MemberLocation<'a> {
     /// The name of its Kubernetes Node, or else the member's name.
     pub(super) node: &'a str,
     pub(super) address: &'a str,
-    observed: &'a MemberObservation,
-    commands: Commands<'a>,
+    pub(super) observed: &'a MemberObservation,
+    pub(super) commands: Commands<'a>,
 }
 
 impl<'a> MemberLocation<'a> {

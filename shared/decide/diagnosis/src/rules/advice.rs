@@ -77,7 +77,7 @@ impl<'a> ClusterView<'a> {
         }
         // Only our own operation checks again that the blockers are gone, so no other command is printed early.
         if let Some(later) = &mut finding.remedy.later
-            && (candidate.managed_by().is_some() || candidate.has_target_blocker())
+            && (candidate.distribution_procedure().is_some() || candidate.has_target_blocker())
         {
             let text = "Then run the check again to get the commands that replace this member.";
             **later = Remedy::new(
@@ -174,7 +174,11 @@ impl<'a> ClusterView<'a> {
 
     /// Offers to retire the machine instead, if its member has already been removed.
     fn offer_retirement(&self, finding: Finding, member: &MemberView<'_>) -> Finding {
-        if member.listed().is_some() || !member.has_logged_removal() || member.replica().is_some() {
+        if member.listed().is_some()
+            || !member.has_logged_removal()
+            || member.replica().is_some()
+            || self.observation.access.talos.is_some()
+        {
             return finding;
         }
         let remove = Task::Remove {
@@ -224,10 +228,14 @@ impl<'a> ClusterView<'a> {
                 .no_response_error(&[ProbeErrorKind::Refused])
                 .is_some()
         {
-            finding = finding.with_command(Command::read(
-                self.commands()
-                    .on_member(member.observed, "journalctl --unit etcd --lines 100"),
-            ));
+            let commands = self.commands();
+            finding =
+                finding.with_command(Command::read(match commands.talos_node(member.observed) {
+                    Some(node) => commands.talosctl(node, "service etcd"),
+                    None => {
+                        commands.on_member(member.observed, "journalctl --unit etcd --lines 100")
+                    }
+                }));
         }
         if finding.remedy.commands.is_empty() {
             let check = std::mem::replace(&mut finding.remedy.text, text);
@@ -295,7 +303,7 @@ impl<'a> ClusterView<'a> {
     /// need new data and nothing else blocks it. `blocked` is the refused replacement of one of them.
     fn joint_replacement(&self, blocked: &Candidate<'_>) -> Option<(String, Vec<Command>)> {
         // A distribution that manages the members would undo it.
-        if blocked.managed_by().is_some() {
+        if blocked.distribution_procedure().is_some() {
             return None;
         }
         let member = blocked.member()?;
@@ -390,7 +398,7 @@ impl<'a> ClusterView<'a> {
         let distribution = self.observation.distribution();
         let is_rke2_or_k3s = distribution.is_some_and(Distribution::has_rancher_server);
         match self.observation.access.via {
-            Via::Ssh | Via::Docker => false,
+            Via::Ssh | Via::Docker | Via::Talos => false,
             Via::Local => member.observed.process.is_none(),
             _ if self.observation.stateful_set().is_some() => false,
             _ if is_rke2_or_k3s => true,

@@ -85,6 +85,7 @@ pub(super) fn merge_by_cause(view: &ClusterView<'_>, findings: Vec<Finding>) -> 
     // Several steps take the first matching finding, so the list is sorted again between them.
     let mut findings = merge_duplicates(findings);
     super::family::servers::merge_missing_access(view, &mut findings);
+    super::family::servers::merge_stuck_joins(view, &mut findings);
     super::family::servers::merge_full_database(view, &mut findings);
     sort(&mut findings);
     let mut findings = merge_per_member(findings);

@@ -19,7 +19,10 @@ pub(super) fn skipped_checks(view: &ClusterView<'_>) -> Vec<SkippedChecks> {
             member_entries = skipped_for_member(member);
         }
         // This also applies to a member that did not answer, because a changed address may be the cause.
-        if member.host().is_some() && member.node_addresses().is_empty() {
+        if member.host().is_some()
+            && member.node_addresses().is_empty()
+            && view.observation.access.talos.is_none()
+        {
             let reason = "`ip` is not installed or lists no address, or etcd's unit or manifest was not found";
             member_entries.push(skipped(member, &["address"], reason));
         }

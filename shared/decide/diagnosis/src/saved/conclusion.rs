@@ -279,7 +279,7 @@ fn remedy(verdict: Verdict, platform: Option<Platform>) -> Option<Remedy> {
     const CHECK: &str = "Saved files can be outdated, so check the cluster before you change it:";
     let (text, command) = match (verdict, platform) {
         (Verdict::Healthy, _) => return None,
-        (_, Some(Platform::Talos)) => (CHECK, "talosctl etcd status".to_owned()),
+        (_, Some(Platform::Talos)) => (CHECK, base::plugin::Plugin::Health.line("--via talos")),
         (_, Some(Platform::Workload)) => (CHECK, "etcdctl endpoint status --cluster".to_owned()),
         (Verdict::QuorumLost, _) => (
             "Keep every data directory. This command changes nothing, and shows how to restore the quorum:",

@@ -42,7 +42,12 @@ impl<'a> ClusterView<'a> {
     pub(crate) fn quorum_shortfall(&self) -> String {
         let responding = self
             .voters()
-            .filter(|m| m.answers_as_listed || m.observed.cannot_serve_login());
+            // A list from the members' flags has ids that were only computed.
+            .filter(|m| {
+                m.answers_as_listed
+                    || m.observed.cannot_serve_login()
+                    || self.observation.cluster_id.is_none() && m.observed.answered()
+            });
         match self.quorum.voters {
             // The member list is unknown.
             0 => "the responding members have no leader, and a quorum needs a majority".to_owned(),
@@ -77,7 +82,7 @@ impl<'a> ClusterView<'a> {
     pub fn access_refusal(&self) -> Option<Refusal> {
         if self.sees_only_api() && !self.observation.owner(Distribution::has_shell) {
             let sentence = "a kubeconfig does not reach the etcd of Talos";
-            let remedy = "Use `talosctl etcd`, or pass etcd's certificates with `--cacert`, `--cert` and `--key`.";
+            let remedy = "Add `--via talos`, or `--talosconfig FILE`.";
             return Some(Refusal::new(RefusalId::NodeUnreachable, sentence, remedy));
         }
         if self.sees_only_api() {

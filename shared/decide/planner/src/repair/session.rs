@@ -237,7 +237,11 @@ impl Session {
             Outcome::Halted(refusals) => {
                 self.refusals = refusals;
                 // Only the replay shows this loss, so a new plan would lack the choices that the recovery has printed.
-                match has_any(&self.refusals, &[RefusalId::NewerDataExists]) {
+                // And if only the operator may take the next step, the operation has printed it.
+                match has_any(
+                    &self.refusals,
+                    &[RefusalId::NewerDataExists, RefusalId::NotOursToChange],
+                ) {
                     true => After::End,
                     false => After::NewCheck,
                 }

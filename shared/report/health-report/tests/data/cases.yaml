@@ -406,6 +406,11 @@ files-damaged:
   set:
     members/1/process/files: {state: damaged, detail: [page 63 of member/snap/db is referenced twice]}
 
+untested-procedure:
+  like: files-damaged
+  set:
+    access/distribution: "k0s"
+
 first-release-of-3-5:
   like: stopped
   set:
@@ -447,6 +452,15 @@ io-limit:
   like: tests/fixtures/slow/slow-sync.json
   set:
     members/*/measurement/node/io_limits: [{file: /sys/fs/cgroup/system.slice/etcd.service/io.max, setting: wiops=20, used_share: 0.98}]
+
+join-stuck:
+  like: ssh
+  down: {1: refused}
+  set:
+    members/1/process/kind: "talos-service"
+    members/1/process/state: "created"
+    members/1/process/error: "error adding member: etcdserver: unhealthy cluster"
+    members/1/process/host/storage: {data_dir: /var/lib/etcd, is_empty: true}
 
 kubelet-certificate:
   like: kubelet-without-pod

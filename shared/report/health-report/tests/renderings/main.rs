@@ -60,7 +60,7 @@ fn the_json_reports_keep_their_fields() {
     let (mut reports, mut upgrades) = (Vec::new(), Vec::new());
     for name in catalogue()
         .map(|(_, rule)| rule.id)
-        .chain(["optional-fields"])
+        .chain(["optional-fields", "untested-procedure"])
     {
         let assessment = assess(cases.observation(name));
         reports.push(parse(render(&assessment, options(OutputFormat::Json))));

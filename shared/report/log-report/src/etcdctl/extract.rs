@@ -102,6 +102,13 @@ pub(crate) fn extract(text: &str, output: &mut Option<EtcdctlOutput>) -> Option<
     output.reached_etcd().then_some(other_text)
 }
 
+/// Parses the output of `talosctl etcd status` or `members`.
+pub fn parse_talos_tables(text: &str) -> EtcdctlOutput {
+    let mut output = None;
+    extract(text, &mut output);
+    output.unwrap_or_default()
+}
+
 /// Parses the JSON document at the start of `text`, and returns its rows and its length.
 fn parse_json_document(first_line: &str, text: &str) -> Option<(Vec<Row>, usize)> {
     let is_log_line = first_line.starts_with("{\"level\"");

@@ -9,4 +9,5 @@ mod row;
 mod talos;
 mod text;
 
+pub use extract::parse_talos_tables;
 pub(crate) use extract::{extract, may_be_etcdctl_output, merge};

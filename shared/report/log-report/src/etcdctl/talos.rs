@@ -94,7 +94,7 @@ impl<'t> Table<'t> {
             raft_index: number("RAFT INDEX")?,
             raft_term,
             raft_applied_index: number("RAFT APPLIED INDEX")?,
-            errors: errors.map(|it| sanitize(it)).collect(),
+            errors: errors.flat_map(|it| it.split(", ")).map(sanitize).collect(),
             is_learner,
             storage_version: text("STORAGE"),
             downgrade_to: None,

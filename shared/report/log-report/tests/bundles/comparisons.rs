@@ -84,6 +84,6 @@ fn the_tables_of_talosctl_are_read() {
     assert_result(
         &format!("{status}NODE   MEMBER   ALARM\nn1     a1       NOSPACE\n"),
         4,
-        "talosctl etcd status",
+        "kubectl etcd-health --via talos",
     );
 }

@@ -8,6 +8,7 @@ mod link;
 mod lock;
 mod private;
 mod prompt;
+mod scratch;
 mod signals;
 
 pub use disk_space::{DiskSpace, RESERVED_PERCENT, free_bytes};
@@ -18,4 +19,6 @@ pub use private::{
     create_private_dir, create_private_file, private_executable, private_file, sync_dir,
 };
 pub use prompt::{forbid_prompts, may_prompt};
+pub use scratch::ScratchDirectory;
+pub(crate) use scratch::remove_scratch_directories;
 pub use signals::{hangup_signal, shutdown_signal};

@@ -31,6 +31,10 @@ pub struct AccessArgs {
     #[arg(long, value_name = "DESTINATION", help_heading = "Access")]
     pub ssh_jump: Option<machine::ssh::Destination>,
 
+    /// Reach a Talos cluster with this file and talosctl
+    #[arg(long, value_name = "FILE", value_hint = clap::ValueHint::FilePath, conflicts_with_all = ["ssh", "docker_host", "docker_context", "endpoints", "local"], help_heading = "Access")]
+    pub talosconfig: Option<std::path::PathBuf>,
+
     /// Use this access method instead of choosing one automatically
     #[arg(long, value_enum, value_name = "METHOD", help_heading = "Access")]
     pub via: Option<ViaArg>,
@@ -60,6 +64,8 @@ pub enum ViaArg {
     ApiExec,
     /// Create a temporary helper pod on an etcd node
     ApiHelper,
+    /// Use talosctl, with the file and context that it would choose
+    Talos,
 }
 
 impl From<ViaArg> for Via {
@@ -73,6 +79,7 @@ impl From<ViaArg> for Via {
             ViaArg::ApiPortforward => Self::ApiPortforward,
             ViaArg::ApiExec => Self::ApiExec,
             ViaArg::ApiHelper => Self::ApiHelper,
+            ViaArg::Talos => Self::Talos,
         }
     }
 }
@@ -90,7 +97,9 @@ impl AccessArgs {
         if let Some(jump) = &self.ssh_jump {
             push_flag(&mut flags, "--ssh-jump", &jump.authority());
         }
-        if let Some(via) = self.via().and_then(|via| via.to_possible_value()) {
+        if let Some(path) = &self.talosconfig {
+            push_flag(&mut flags, "--talosconfig", &path.to_string_lossy());
+        } else if let Some(via) = self.via().and_then(|via| via.to_possible_value()) {
             push_flag(&mut flags, "--via", via.get_name());
         }
         if let Some(image) = &self.helper_image {
@@ -99,9 +108,10 @@ impl AccessArgs {
         flags
     }
 
-    /// Returns the access method that `--via` or `--local` selects.
+    /// Returns the access method that `--via`, `--local` or `--talosconfig` selects.
     pub fn via(&self) -> Option<ViaArg> {
-        self.via.or(self.local.then_some(ViaArg::Local))
+        let talos = self.talosconfig.as_ref().map(|_| ViaArg::Talos);
+        self.via.or(self.local.then_some(ViaArg::Local)).or(talos)
     }
 
     /// Whether any access flag was given, other than a password or a timeout.

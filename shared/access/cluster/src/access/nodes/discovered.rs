@@ -104,7 +104,14 @@ impl DiscoveredNodes {
     /// Fails if every connection has been lost, because healthy members would then appear to be down.
     pub fn check_connections(&self) -> Result<(), ShownError> {
         let nodes = self.all();
-        if nodes.is_empty() || nodes.iter().any(|node| node.connected_machine().is_some()) {
+        // Each call to Talos makes its own connection.
+        let is_talos =
+            |it: &DiscoveredNode| it.machine.as_ref().is_ok_and(|it| it.as_talos().is_some());
+        if nodes.is_empty()
+            || nodes
+                .iter()
+                .any(|it| is_talos(it) || it.connected_machine().is_some())
+        {
             return Ok(());
         }
         Err(ShownError::unknown(
@@ -117,6 +124,7 @@ impl DiscoveredNodes {
         lock(&self.nodes)
             .iter()
             .filter_map(DiscoveredNode::connected_machine)
+            .filter(|it| it.as_talos().is_none())
             .collect()
     }
 

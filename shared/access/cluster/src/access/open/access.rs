@@ -13,7 +13,7 @@ use net::{TlsMaterial, client_config};
 use tokio::sync::mpsc;
 
 use super::topology_cache::{CacheKeys, Topology};
-use crate::access::api::etcdctl::PodEtcdctl;
+
 use crate::access::{Login, NamedTargets, Settings, SilentHosts, SourceResult};
 
 /// The endpoints, credentials and transport with which to observe a cluster.
@@ -29,8 +29,8 @@ pub struct Access {
     pub plain_http: PlainHttp,
     /// The tunnel to use instead of direct TCP connections, such as a port-forward.
     pub streams: Option<Arc<dyn StreamFactory>>,
-    /// Set if the members are queried with the etcdctl in their pods.
-    pub etcdctl: Option<PodEtcdctl>,
+    /// Set if another program queries the members.
+    pub relay: Option<super::Relay>,
     pub login: Option<Login>,
     /// Processes that run etcd, as the engines and nodes report them.
     pub processes: mpsc::UnboundedReceiver<SourceResult<ProcessObservation>>,

@@ -16,6 +16,7 @@ pub struct MethodInputs {
     pub endpoints: Origin,
     pub docker: Origin,
     pub ssh: Origin,
+    pub talos: Origin,
     /// Whether a kubectl flag was given.
     pub has_kube_flags: bool,
     /// Whether there is a kubeconfig with a current context, or a service account.
@@ -36,6 +37,7 @@ pub fn choose(inputs: &MethodInputs) -> Result<(Via, &'static str), ShownError> 
         (inputs.endpoints == Origin::Flag, Via::Endpoints, "--endpoints is given"),
         (inputs.docker == Origin::Flag, Via::Docker, "a Docker flag is given"),
         (inputs.endpoints == Origin::Environment, Via::Endpoints, "ETCDCTL_ENDPOINTS is set"),
+        (inputs.talos == Origin::ContextFile, Via::Talos, in_file),
         (inputs.ssh == Origin::ContextFile, Via::Ssh, in_file),
         (inputs.endpoints == Origin::ContextFile, Via::Endpoints, in_file),
         (inputs.docker == Origin::ContextFile, Via::Docker, in_file),
@@ -52,7 +54,7 @@ pub fn choose(inputs: &MethodInputs) -> Result<(Via, &'static str), ShownError> 
                         current context, and no etcd files on this machine")
             .with_hint(
                 "use `--kubeconfig FILE`, `--ssh USER@HOST`, `--endpoints URL,…` with `--cacert --cert --key`, \
-                     `--docker-host URL`, or `--via local` on a node",
+                     `--docker-host URL`, `--talosconfig FILE`, or `--via local` on a node",
             )
         })
 }
@@ -77,6 +79,7 @@ mod tests {
             let inputs = MethodInputs {
                 forced: None,
                 ssh: Unset,
+                talos: Unset,
                 endpoints,
                 docker,
                 has_kube_flags: kube_flags,

@@ -53,6 +53,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         endpoints: settings.endpoints_origin,
         docker: settings.docker_origin,
         ssh: settings.ssh_origin,
+        talos: settings.talos_origin,
         has_kube_flags: settings.has_kube_flags,
         has_kubeconfig,
         has_local_etcd: false,
@@ -60,7 +61,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
     // This first choice only decides whether to search this machine for etcd.
     let local = match choose(&inputs) {
         // These take precedence over a local etcd and do not use its certificates.
-        Ok((Via::Endpoints | Via::Docker | Via::Ssh, _)) => None,
+        Ok((Via::Endpoints | Via::Docker | Via::Ssh | Via::Talos, _)) => None,
         Ok((via, _)) if via != Via::Local && settings.kube.selection().is_hosted() => None,
         _ => LocalEtcd::find(&settings, search, &tls).await,
     };
@@ -97,7 +98,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
     {
         notes.push("ETCDCTL_USER is ignored, because the flags may select another cluster; pass `--user` instead".to_owned());
     }
-    let kube_task = match has_kubeconfig {
+    let kube_task = match has_kubeconfig && via != Via::Talos {
         true => start_kubernetes(&settings, via)?,
         false => None,
     };
@@ -116,6 +117,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
         Via::Docker => opener.open_docker().await,
         Via::Local => opener.open_local(local).await,
         Via::Ssh => opener.open_ssh().await,
+        Via::Talos => Box::pin(opener.open_talos()).await,
         _ => opener.open_api(local).await,
     }?;
     if let Some(context) = &context {
@@ -127,7 +129,7 @@ async fn select_and_open(settings: Settings) -> Result<Access, ShownError> {
 /// Whether the access method cannot find the nodes without a kubeconfig.
 fn needs_kubernetes(settings: &Settings, via: Via) -> bool {
     match via {
-        Via::Endpoints | Via::Local => false,
+        Via::Endpoints | Via::Local | Via::Talos => false,
         Via::Docker => settings.has_docker_pattern(),
         Via::Ssh => settings.has_ssh_pattern(),
         _ => true,

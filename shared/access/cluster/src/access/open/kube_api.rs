@@ -122,7 +122,7 @@ impl Opener {
             processes,
             kubernetes,
             streams: api_access.streams,
-            etcdctl: api_access.etcdctl,
+            relay: api_access.etcdctl.map(super::Relay::Etcdctl),
             manifest_folders: api_access.manifest_folders,
             ..self.build_access(source, endpoints, api_access.tls, /* cached */ None)
         })

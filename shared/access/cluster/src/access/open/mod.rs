@@ -11,8 +11,11 @@ mod kube_api;
 mod kube_task;
 mod machines;
 mod opener;
+mod relay;
+mod talos;
 mod topology_cache;
 
 pub use access::{Access, ExpectedCluster};
 pub use dispatch::open;
+pub use relay::Relay;
 pub use topology_cache::{CacheKeys, Topology, TopologyCache};

@@ -153,7 +153,7 @@ impl Opener {
         Access {
             report: AccessReport {
                 flags: match self.via {
-                    Via::Endpoints | Via::Docker | Via::Local | Via::Ssh => {
+                    Via::Endpoints | Via::Docker | Via::Local | Via::Ssh | Via::Talos => {
                         self.settings.flags.clone()
                     }
                     _ => self.settings.flags_with_context.clone(),
@@ -167,7 +167,7 @@ impl Opener {
             tls,
             plain_http,
             streams: Some(streams(&self.settings, self.via)),
-            etcdctl: None,
+            relay: None,
             manifest_folders: Vec::new(),
             login: self.settings.login.clone(),
             processes: receiver_with([]),

@@ -219,6 +219,7 @@ impl TopologyCache {
         // Cache only a member list that a quorum confirmed, and not the incomplete list during a recovery. Keep
         // the cached list if a cluster without its history now answers at its addresses.
         if observation.has_current_list()
+            && observation.cluster_id != Some(ClusterId(0))
             && observation.unfinished_recovery().is_none()
             && observation.access.replaced_cluster_note().is_none()
             && let Some(cache) = Self::in_home()

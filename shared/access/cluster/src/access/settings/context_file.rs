@@ -27,6 +27,8 @@ pub struct ContextFile {
     pub docker_hosts: Vec<DockerHostArg>,
     /// ssh destinations; one or a list.
     pub ssh: Vec<SshArg>,
+    pub talosconfig: Option<PathBuf>,
+    pub talos_context: Option<String>,
 }
 
 /// The file as it is written, before its hosts are parsed.
@@ -39,6 +41,8 @@ struct Raw {
     key: Option<PathBuf>,
     docker_host: OneOrMany,
     ssh: OneOrMany,
+    talosconfig: Option<PathBuf>,
+    talos_context: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -81,6 +85,8 @@ impl TryFrom<Raw> for ContextFile {
             cacert: raw.cacert,
             cert: raw.cert,
             key: raw.key,
+            talosconfig: raw.talosconfig,
+            talos_context: raw.talos_context,
             docker_hosts: docker_hosts.collect(),
             ssh: ssh.collect::<Result<_, _>>()?,
         })
@@ -110,7 +116,7 @@ impl ContextFile {
         Self::parse(&text).map(Some).map_err(|why| {
             ShownError::usage(format!("the settings file {path:?} is not valid"))
                 .caused_by(why)
-                .with_hint("the valid keys are endpoints, cacert, cert, key, ssh and docker-host; see docs/guides/access.md")
+                .with_hint("the valid keys are endpoints, cacert, cert, key, ssh, docker-host, talosconfig and talos-context")
         })
     }
 

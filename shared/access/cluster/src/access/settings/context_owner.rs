@@ -100,6 +100,16 @@ fn addresses_from_file(settings: &Settings, via: Via) -> Vec<(&'static str, Stri
         let engines = settings.docker_hosts.iter().filter(|it| !it.is_pattern());
         addresses.extend(engines.map(|it| ("--docker-host", it.to_string())));
     }
+    if let Some(talos) = settings
+        .talos
+        .get()
+        .filter(|_| settings.talos_origin == Origin::ContextFile && via == Via::Talos)
+    {
+        let config = &talos.talosctl.config;
+        addresses.push(("--talosconfig", config.path.to_string_lossy().into_owned()));
+        // The same file can lead to another cluster later.
+        addresses.extend(config.endpoints.iter().map(|it| ("", it.clone())));
+    }
     addresses
 }
 
@@ -190,7 +200,12 @@ impl Usage<'_> {
         let CurrentContext { name, server, .. } = self.context;
         let mut flags = format!("--context {}", quote(name));
         for (flag, value) in self.addresses {
-            flags += &format!(" {flag} {}", quote(value));
+            match *flag {
+                "" => {}
+                // With `--context`, the two would be compared again.
+                "--talosconfig" => flags = format!("{flag} {}", quote(value)),
+                _ => flags += &format!(" {flag} {}", quote(value)),
+            }
         }
         ShownError::usage(format!(
             "the settings file {:?} may lead to another cluster than the context {name:?} at {server}",

@@ -12,8 +12,9 @@ use net::{Pem, TlsMaterial};
 
 use crate::access::{Access, Settings};
 
-/// Where kubeadm, kubespray, RKE1, RKE2, k3s and k0s keep the CA that signs the API server's certificate.
-const FILES: [&str; 6] = [
+/// Where Talos, kubeadm, kubespray, RKE1, RKE2, k3s and k0s keep the CA that signs the API server's certificate.
+const FILES: [&str; 7] = [
+    "/system/secrets/kubernetes/kube-apiserver/ca.crt",
     "/etc/kubernetes/pki/ca.crt",
     "/etc/kubernetes/ssl/ca.crt",
     "/etc/kubernetes/ssl/kube-ca.pem",
@@ -28,11 +29,20 @@ const KEY: &str = "/registry/configmaps/kube-system/kube-root-ca.crt";
 const END: &str = "-----END CERTIFICATE-----";
 
 /// Compares the context's CA with that on the nodes, or else with that in etcd. A difference names its place.
-pub(super) async fn compare(access: &Access, context: &CurrentContext) -> Comparison<String> {
+pub(crate) async fn compare(access: &Access, context: &CurrentContext) -> Comparison<String> {
     let Some(ca) = &context.ca else {
         return Comparison::not_compared("the context has no CA");
     };
     match compare_on_nodes(&access.settings, ca).await {
+        Comparison::NotCompared(_)
+            if access
+                .report
+                .talos
+                .as_ref()
+                .is_some_and(|it| it.limit.is_some()) =>
+        {
+            Comparison::not_compared("reading the Kubernetes CA of a node needs the role os:admin")
+        }
         Comparison::NotCompared(_) => compare_in_etcd(access, ca).await,
         compared => compared,
     }

@@ -57,7 +57,11 @@ pub fn settings(args: &AccessArgs) -> Result<Settings, ShownError> {
         // A file that leads to the nodes describes the control plane's etcd, and not one in a namespace.
         let file = ContextFile::load(&context.name)?.filter(|it| {
             !args.kube.selection().is_hosted()
-                || it.ssh.is_empty() && it.docker_hosts.is_empty() && it.endpoints.is_empty()
+                || it.ssh.is_empty()
+                    && it.docker_hosts.is_empty()
+                    && it.endpoints.is_empty()
+                    && it.talosconfig.is_none()
+                    && it.talos_context.is_none()
         });
         settings = Settings::merge(args, &environment, file.as_ref())?;
         if !may_use_local_etcd(&settings) {
@@ -76,6 +80,7 @@ fn may_use_local_etcd(settings: &Settings) -> bool {
         settings.endpoints_origin,
         settings.docker_origin,
         settings.ssh_origin,
+        settings.talos_origin,
     ];
-    settings.via.is_none() && !settings.has_kube_flags && origins == [Origin::Unset; 3]
+    settings.via.is_none() && !settings.has_kube_flags && origins == [Origin::Unset; 4]
 }

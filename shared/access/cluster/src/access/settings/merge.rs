@@ -18,6 +18,7 @@ use super::environment::Environment;
 use crate::access::args::{AccessArgs, DockerHostArg, KubeArgs, SshArg};
 use crate::access::nodes::DiscoveredNodes;
 use crate::access::parse_duration;
+use crate::access::source::talos::TalosCluster;
 
 /// etcdctl's defaults (etcdctl/ctlv3/ctl.go).
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -53,6 +54,13 @@ pub struct Settings {
     pub ssh: Vec<SshArg>,
     pub ssh_origin: Origin,
     pub ssh_jump: Option<machine::ssh::Destination>,
+    pub talosconfig: Option<PathBuf>,
+    pub talos_context: Option<String>,
+    pub talos_origin: Origin,
+    /// Found once, so that a run does not follow a `talosctl config context` in another terminal.
+    pub talos: Arc<tokio::sync::OnceCell<TalosCluster>>,
+    /// Whether a command that only reads may copy a member's files from a node that cannot check them.
+    pub may_copy_files: bool,
     pub helper: HelperSource,
     /// The machines reached with these settings. [`open`](crate::access::open) fills it.
     pub nodes: DiscoveredNodes,
@@ -150,6 +158,23 @@ impl Settings {
                     .with_hint("remove one of the two flags"),
             );
         }
+        let (talosconfig, talos_context, talos_origin) = match (&args.talosconfig, args.via) {
+            (Some(_), Some(via)) if Via::from(via) != Via::Talos => {
+                return Err(ShownError::usage(
+                    "`--talosconfig` conflicts with the access method in `--via`",
+                )
+                .with_hint("remove one of the two flags"));
+            }
+            (Some(path), _) => (Some(path.clone()), None, Origin::Flag),
+            _ if file.talosconfig.is_none() && file.talos_context.is_none() => {
+                (None, None, Origin::Unset)
+            }
+            _ => (
+                file.talosconfig.clone(),
+                file.talos_context.clone(),
+                Origin::ContextFile,
+            ),
+        };
         let insecure = etcd.insecure_skip_tls_verify
             || etcd_env("ETCDCTL_INSECURE_SKIP_TLS_VERIFY").is_some_and(is_true);
         let timeout = |flag, name: &str| match (flag, environment.get(name)) {
@@ -177,6 +202,11 @@ impl Settings {
             ssh,
             ssh_origin,
             ssh_jump: args.ssh_jump.clone(),
+            talosconfig,
+            talos_context,
+            talos_origin,
+            talos: Arc::default(),
+            may_copy_files: false,
             helper: HelperSource::default(),
             nodes: DiscoveredNodes::default(),
             kube: args.kube.clone(),
@@ -227,6 +257,7 @@ impl Settings {
                 self.ssh_origin == Origin::ContextFile || self.ssh.iter().all(SshArg::is_pattern)
             }
             Via::Local => false,
+            Via::Talos => self.talos_origin == Origin::ContextFile,
             Via::Api | Via::ApiPortforward | Via::ApiExec | Via::ApiHelper => {
                 !self.kube.selection().is_hosted()
             }
@@ -248,6 +279,7 @@ pub(crate) fn override_tls(discovered: TlsMaterial, given: &TlsMaterial) -> TlsM
 /// Whether a kubectl, ssh or Docker flag was given. If so, `ETCDCTL_*` may describe another cluster.
 pub(super) fn has_non_etcd_flag(args: &AccessArgs) -> bool {
     args.kube.any_given()
+        || args.via().map(Via::from) == Some(Via::Talos)
         || !args.ssh.is_empty()
         || !args.docker.docker_host.is_empty()
         || args.docker.docker_context.is_some()
@@ -264,7 +296,8 @@ pub fn targets_kube_context(args: &AccessArgs, environment: &Environment) -> boo
     // Exported endpoints are ignored if a flag selects another access method.
     let uses_exported = !has_non_etcd_flag(args) && matches!(via, None | Some(Via::Endpoints));
     let names_endpoints = !args.etcd.endpoints.is_empty() || (is_exported && uses_exported);
-    let names_machine = via == Some(Via::Local) || args.ssh.iter().any(|ssh| !ssh.is_pattern());
+    let names_machine = matches!(via, Some(Via::Local | Via::Talos))
+        || args.ssh.iter().any(|ssh| !ssh.is_pattern());
     args.kube.any_given() || !(names_engine || names_endpoints || names_machine)
 }
 

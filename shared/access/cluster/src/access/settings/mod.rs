@@ -8,7 +8,7 @@ pub(super) mod context_owner;
 pub mod disposable;
 pub mod endpoints;
 mod environment;
-mod kubernetes_ca;
+pub(super) mod kubernetes_ca;
 mod load;
 mod merge;
 pub mod named;

@@ -16,7 +16,6 @@ pub(crate) fn find(objects: &ApiObjects) -> Option<EtcdDeployment> {
         EtcdDeployment::without_pods("a service on the Talos machines", Placement::Nodes);
     deployment.endpoints = default_endpoints(&control_plane_nodes(objects));
     Some(deployment.with_note(
-        "Talos keeps etcd's certificates on its machines; check etcd with `talosctl etcd status`, \
-         and list the members with `talosctl etcd members`",
+        "Talos keeps etcd's certificates on its machines; reach them with `--via talos`",
     ))
 }

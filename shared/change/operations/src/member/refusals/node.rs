@@ -43,7 +43,10 @@ pub(super) fn check_version(state: &TargetState, candidate: &Candidate<'_>) -> O
         RefusalId::ImageTooOld
     } else if installed.skips_a_minor_from(oldest) {
         RefusalId::ImageTooNew
-    } else if state.node.joins_itself && model::releases::RANCHER_UPGRADES_FROM.contains(oldest) {
+    } else if state.node.joins_itself
+        && state.node.reset.is_none()
+        && model::releases::RANCHER_UPGRADES_FROM.contains(oldest)
+    {
         return None;
     } else {
         let minimum = minimum_before_upgrade_to(installed).filter(|minimum| oldest < *minimum)?;

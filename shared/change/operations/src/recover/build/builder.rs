@@ -2,7 +2,8 @@
 
 //! What a replay and a restore work with. Neither touches a member's own data.
 
-use node_helper::Command;
+use cli::system::ScratchDirectory;
+
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
@@ -12,7 +13,7 @@ use etcd_files::DatabaseSummary;
 use recovery::{AppliedState, BaseData, Source};
 
 use super::programs::Programs;
-use crate::member_files::files::{CopyDirectory, state_if_sound};
+use crate::member_files::files::state_if_sound;
 use crate::member_files::workspace::Workspace;
 use crate::recover::evidence::member::Member;
 use crate::recover::record::{Record, RestoreSettings};
@@ -23,7 +24,7 @@ pub(crate) struct Builder<'a> {
     pub record: &'a Record,
     pub members: &'a [Member],
     pub programs: &'a Programs,
-    pub copy_directory: &'a CopyDirectory,
+    pub copy_directory: &'a ScratchDirectory,
     pub source: Option<Source>,
     /// The file of `--snapshot`, unpacked.
     pub snapshot: Option<(PathBuf, &'a DatabaseSummary)>,
@@ -35,9 +36,7 @@ impl<'a> Builder<'a> {
     pub(crate) async fn recreate_scratch(&self) -> Result<&'a Workspace, ShownError> {
         let (_, workspace) = self.first_member().node_and_workspace()?;
         workspace.remove_scratch().await?;
-        workspace
-            .run_helper(Command::mkdir(&workspace.scratch_dir))
-            .await?;
+        workspace.mkdir(&workspace.scratch_dir).await?;
         Ok(workspace)
     }
 
@@ -78,7 +77,14 @@ impl<'a> Builder<'a> {
     ) -> Result<AppliedState, ShownError> {
         let from = client.endpoint().to_string();
         let partial = self.copy_directory.path.join("snapshot.db.part");
-        let saved = save_snapshot(self.context, client, &from, &partial, path).await;
+        let saved = save_snapshot(
+            self.context,
+            &crate::steps::Sender::Client(Box::new(client.clone())),
+            &from,
+            &partial,
+            path,
+        )
+        .await;
         let report = &saved.map_err(Failure::into_error)?.report;
         state_if_sound(&report.into())
             .ok_or_else(|| ShownError::failed(format!("the snapshot from {from} has no revision")))

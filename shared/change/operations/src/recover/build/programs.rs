@@ -121,6 +121,22 @@ impl Program {
         let before = match workspace.host {
             Host::Pod => Command::isolate(directory),
             Host::Node | Host::Container => Command::default(),
+            Host::Workstation => {
+                let mut command = tokio::process::Command::new(&self.path);
+                command.args(arguments).current_dir(directory).env_clear();
+                // etcd refuses to start on some processors without this.
+                command.env("ETCD_UNSUPPORTED_ARCH", "arm64");
+                let output = command
+                    .stdin(std::process::Stdio::null())
+                    .kill_on_drop(true)
+                    .output()
+                    .await?;
+                return Ok(CommandOutput {
+                    code: output.status.code(),
+                    stdout: output.stdout,
+                    stderr: output.stderr,
+                });
+            }
         };
         let mut command = Vec::new();
         if workspace.host == Host::Node {
@@ -159,9 +175,12 @@ impl Programs {
         needs: ReplayRequirements,
     ) -> Result<Self, Failure> {
         let find_tool = async {
-            match member.server {
-                Some(_) => Ok(Default::default()),
-                None => find_restore_tool(member, choices).await,
+            // These distributions restore the snapshot themselves.
+            match member.server.is_some()
+                || member.node_and_workspace()?.1.host == Host::Workstation
+            {
+                true => Ok(Default::default()),
+                false => find_restore_tool(member, choices).await,
             }
         };
         if !needs.may_replay {
@@ -318,6 +337,31 @@ async fn find_replay_etcd(
     } else {
         wanted
     };
+    if workspace.host == Host::Workstation {
+        let (major, minor) = wanted.minor_pair();
+        let sentence = format!(
+            "the log is replayed on this machine, which needs Linux or macOS, and etcd {major}.{minor} in PATH"
+        );
+        let architecture = if cfg!(target_arch = "aarch64") {
+            "arm64"
+        } else {
+            "amd64"
+        };
+        let (mut command, mut release) = etcd_download(wanted, architecture);
+        if cfg!(target_os = "macos") {
+            // The tar of macOS also unpacks zip files.
+            command = command
+                .replace("-linux-", "-darwin-")
+                .replace(".tar.gz", ".zip");
+            release = release.replace("-linux-", "-darwin-");
+        }
+        let remedy = format!(
+            "download that release, then run this command again with `--etcd-binary {release}/etcd`"
+        );
+        return refuse(
+            Refusal::new(RefusalId::NoRestoreTool, sentence, remedy).with_commands([command]),
+        );
+    }
     refuse(download_refusal(sentence, wanted, "etcd", "--etcd-binary"))
 }
 
@@ -394,10 +438,22 @@ async fn candidate_programs(
     given: Option<&Path>,
     names: &[&str],
 ) -> Result<Vec<Program>, ShownError> {
+    let (node, workspace) = member.node_and_workspace()?;
+    if workspace.host == Host::Workstation {
+        let found = which::which(given.unwrap_or("etcd".as_ref()))
+            .ok()
+            .filter(|_| cfg!(unix));
+        let paths = found
+            .and_then(|it| std::path::absolute(it).ok())
+            .map(|it| it.display().to_string());
+        return Ok(Vec::from_iter(paths.map(|path| Program {
+            path,
+            ..Program::default()
+        })));
+    }
     if let Some(path) = given {
         return Ok(vec![Program::from_file(path)?]);
     }
-    let (node, workspace) = member.node_and_workspace()?;
     let mut programs = Vec::new();
     if workspace.host == Host::Node
         && let Some(image) = node.manager.pod_image().await?

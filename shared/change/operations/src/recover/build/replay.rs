@@ -4,6 +4,7 @@
 //! `Source` says which WAL and base the recovery chose. The copies are *staged* (laid out as a data
 //! directory) in a scratch directory on the node of the new cluster's first member.
 
+use cli::system::ScratchDirectory;
 use node_helper::Command;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -23,6 +24,7 @@ use super::builder::Builder;
 use super::programs::exit_reason;
 use super::replay_login::ReplayTls;
 use crate::member_files::files::ListedFile;
+use crate::member_files::files::local_error;
 use crate::member_files::workspace::Host;
 use crate::member_files::workspace::{Workspace, with_io_timeout};
 
@@ -90,9 +92,7 @@ impl Builder<'_> {
         }
         let staged = |name: &str| workspace.scratch_path(&format!("member/{name}"));
         for directory in ["", "snap", "wal"] {
-            workspace
-                .run_helper(Command::mkdir(&staged(directory)))
-                .await?;
+            workspace.mkdir(&staged(directory)).await?;
         }
         let activity = "copying the log and the database";
         let progress = self.context.progress(activity, Some(0));
@@ -183,10 +183,24 @@ impl Builder<'_> {
         arguments.push(&data_dir);
         arguments.extend(self.programs.etcd_flags.iter().map(String::as_str));
         arguments.extend(name.as_deref());
-        let work =
-            async { use_client(self.replayed_client(workspace, &tls, last_index).await?).await };
+        // The path of a socket may have only about a hundred bytes.
+        let temporary = std::env::temp_dir();
+        let local =
+            (workspace.host == Host::Workstation).then(|| ScratchDirectory::create(&temporary));
+        let local = local.transpose().map_err(local_error(&temporary))?;
+        let directory = local.as_ref().map_or(workspace.scratch_dir.clone(), |it| {
+            it.path.display().to_string()
+        });
+        let socket = ReplaySocket::new(workspace, &directory);
+        let work = async {
+            use_client(
+                self.replayed_client(workspace, socket, &tls, last_index)
+                    .await?,
+            )
+            .await
+        };
         tokio::select! {
-            output = self.programs.etcd.run(workspace, &workspace.scratch_dir, &arguments) => {
+            output = self.programs.etcd.run(workspace, &directory, &arguments) => {
                 Err(workspace.error("replay the log", exit_reason(output)))
             }
             result = work => result,
@@ -197,10 +211,10 @@ impl Builder<'_> {
     async fn replayed_client(
         &self,
         workspace: &Workspace,
+        socket: ReplaySocket,
         tls: &ReplayTls,
         last_index: u64,
     ) -> Result<EtcdClient, ShownError> {
-        let socket = ReplaySocket::new(workspace);
         let timeout = Duration::from_secs(30);
         let config = Arc::new(net::client_config(&tls.client)?);
         let dialer = Dialer::new(config, timeout).with_tunnel(Arc::new(socket));
@@ -229,7 +243,7 @@ impl Builder<'_> {
 
     /// Waits until the replay's socket closes, which happens when etcd's last thread has ended.
     async fn wait_for_exit(&self, workspace: &Workspace) -> Result<(), ShownError> {
-        let ReplaySocket { machine, path } = ReplaySocket::new(workspace);
+        let ReplaySocket { machine, path } = ReplaySocket::new(workspace, &workspace.scratch_dir);
         let check_closed =
             async || match with_io_timeout(machine.connect(Socket::Unix(&path))).await {
                 Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(()),
@@ -247,11 +261,11 @@ struct ReplaySocket {
 }
 
 impl ReplaySocket {
-    fn new(workspace: &Workspace) -> Self {
+    fn new(workspace: &Workspace, directory: &str) -> Self {
         // etcd creates the socket in its working directory, which is `/` in a container.
         let directory = match workspace.host {
             Host::Container => "",
-            Host::Node | Host::Pod => &workspace.scratch_dir,
+            Host::Node | Host::Pod | Host::Workstation => directory,
         };
         let path = format!("{directory}/{REPLAY_SOCKET}");
         let machine = Arc::clone(&workspace.machine);
@@ -262,7 +276,13 @@ impl ReplaySocket {
 #[async_trait]
 impl StreamFactory for ReplaySocket {
     async fn open(&self, _: &Endpoint) -> Result<Box<dyn Stream>, EtcdError> {
-        let stream = self.machine.connect(Socket::Unix(&self.path)).await;
+        let stream = match self.machine.as_talos() {
+            #[cfg(unix)]
+            Some(_) => tokio::net::UnixStream::connect(&self.path)
+                .await
+                .map(|it| Box::new(it) as _),
+            _ => self.machine.connect(Socket::Unix(&self.path)).await,
+        };
         stream.map_err(|error| EtcdError::from_io(&self.path, &error))
     }
 }

@@ -231,14 +231,7 @@ impl Builder<'_> {
         alarms: salvage::Alarms,
     ) -> Result<String, ShownError> {
         let workspace = self.recreate_scratch().await?;
-        let (from, to) = (path.to_owned(), self.copy_directory.path.join("bumped.db"));
-        let progress = self.context.progress("bumping the revision", Some(0));
-        let bumped = run_blocking(move || {
-            let on_progress = db_report::progress_callback(&progress);
-            write_bumped_snapshot(&from, &to, revision, alarms, &on_progress)?;
-            Ok(to)
-        })
-        .await?;
+        let bumped = self.bump(path, revision, alarms).await?;
         let size = fs::metadata(&bumped).map_err(local_error(&bumped))?.len();
         let snapshot = workspace.scratch_path(UPLOADED_SNAPSHOT);
         let progress = self.context.progress("sending the snapshot", Some(size));
@@ -248,6 +241,23 @@ impl Builder<'_> {
         drop(progress);
         fs::remove_file(&bumped).map_err(local_error(&bumped))?;
         Ok(snapshot)
+    }
+
+    /// Returns a temporary copy of the snapshot `path` that has `revision`.
+    pub(crate) async fn bump(
+        &self,
+        path: &Path,
+        revision: i64,
+        alarms: salvage::Alarms,
+    ) -> Result<PathBuf, ShownError> {
+        let (from, to) = (path.to_owned(), self.copy_directory.path.join("bumped.db"));
+        let progress = self.context.progress("bumping the revision", Some(0));
+        run_blocking(move || {
+            let on_progress = db_report::progress_callback(&progress);
+            write_bumped_snapshot(&from, &to, revision, alarms, &on_progress)?;
+            Ok(to)
+        })
+        .await
     }
 
     /// Runs `snapshot restore` on the first member's node, into the scratch directory.

@@ -3,7 +3,6 @@
 //! `--salvage`: rebuilds the data to restore (the source) from local copies of damaged files. `plan_salvage`
 //! plans the result, and `run_salvage` writes it as a snapshot once the members are stopped.
 
-use node_helper::Command;
 use std::path::{Path, PathBuf};
 
 use base::error::ShownError;
@@ -319,7 +318,7 @@ impl Recovery {
         let workspace = self.builder().recreate_scratch().await?;
         for directory in ["member", "member/snap", "member/wal"] {
             let directory = workspace.scratch_path(directory);
-            workspace.run_helper(Command::mkdir(&directory)).await?;
+            workspace.mkdir(&directory).await?;
         }
         let progress = self
             .context

@@ -154,7 +154,7 @@ impl Member {
                 configured.name = record.target.name;
             }
             // A reset leaves settings that have only loopback addresses.
-            if recovery.record.prepared.is_some() {
+            if recovery.record.prepared.is_some() && node.view.reset.is_none() {
                 configured.client_urls = record.target.client_urls;
             }
             record.target = configured;
@@ -239,6 +239,15 @@ impl Member {
             address,
         };
         self.open_workspace(&node, machine, stamp).await?;
+        if let Some(workspace) = self
+            .workspace
+            .as_mut()
+            .filter(|it| it.host == Host::Workstation)
+        {
+            let scratch = recovery.copy_directory.path.join("replay");
+            let scratch = std::path::absolute(&scratch).unwrap_or(scratch);
+            workspace.scratch_dir = scratch.to_string_lossy().into_owned();
+        }
         self.node = Some(node);
         Ok(())
     }
@@ -263,6 +272,7 @@ impl Member {
             let host = match container {
                 Some(_) if view.joins_separately => Host::Pod,
                 Some(_) => Host::Container,
+                None if view.reset.is_some() => Host::Workstation,
                 None => Host::Node,
             };
             let machine = container.or(machine);
@@ -283,6 +293,18 @@ impl Member {
         }
     }
 
+    /// The files of a Talos node are read from a copy, which can take longer than a read may.
+    pub async fn copy_files(&self) -> Result<(), ShownError> {
+        let machine = self.workspace.as_ref().map(|it| &it.machine);
+        let Some(node) = machine.and_then(|it| it.as_talos()) else {
+            return Ok(());
+        };
+        node.copy_files().await.map_err(|error| {
+            ShownError::failed(error.to_string())
+                .with_hint("Do not reset this node. Check the connection to it, and try again.")
+        })
+    }
+
     /// Takes the inventory, and decides which files are read, and where.
     pub async fn select_files(
         &mut self,
@@ -291,6 +313,7 @@ impl Member {
         let Some(workspace) = &self.workspace else {
             return Ok(());
         };
+        self.copy_files().await?;
         self.inventory = take_inventory(&*workspace.machine, &workspace.paths.scope()).await?;
         if let Some((name, Some(path))) = choices.source_parts()
             && self.matches_name(name)

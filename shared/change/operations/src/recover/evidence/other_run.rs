@@ -25,7 +25,9 @@ impl Recovery {
         let has_untouched_node = nodes.any(|(position, node)| self.is_as_left(position, node));
         // An unreached first member may still have the restored data, so nothing is proven.
         let is_first_unreached = self.first_member().node.is_none();
-        if has_untouched_node || is_first_unreached || self.can_begin_again() {
+        // A Talos node has no lock, and each step reads its state again.
+        if has_untouched_node || is_first_unreached || self.is_on_talos() || self.can_begin_again()
+        {
             return Ok(());
         }
         let reason = match self.has_new_cluster_started() {

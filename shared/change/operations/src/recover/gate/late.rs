@@ -4,6 +4,7 @@
 //! operator can start a member while a run is interrupted.
 
 use base::error::ShownError;
+use cli::system::ScratchDirectory;
 use cluster::data::StoredData;
 use diff_report::Difference;
 use engine::journal::Event;
@@ -13,7 +14,7 @@ use planner::{Choice, Refusal, RefusalId};
 use recovery::gate::{Clearance, Consent, Exemption, Files, Item, Kept, Ledger, Reading, Verdict};
 
 use super::comparison::{Gate, Reference};
-use crate::member_files::files::{CopyDirectory, read_history};
+use crate::member_files::files::read_history;
 use crate::member_files::losses;
 use crate::member_files::other_data::take_inventory;
 use crate::recover::Recovery;
@@ -30,7 +31,7 @@ impl Gate<'_> {
     /// Clears the restored data of the first member, if its log shows that nobody has written to it.
     pub async fn clear_unused(
         &self,
-        copies: &CopyDirectory,
+        copies: &ScratchDirectory,
     ) -> Result<Option<Clearance>, ShownError> {
         let member = &self.members[self.record.first];
         let history = read_history(self.context, member.node_and_workspace()?.1, copies).await?;

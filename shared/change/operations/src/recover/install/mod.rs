@@ -11,5 +11,6 @@ mod remaining;
 mod reset;
 pub(super) mod rollback;
 pub(super) mod steps;
+mod talos;
 pub(super) mod tokens;
 mod writes;

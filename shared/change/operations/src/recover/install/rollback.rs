@@ -119,7 +119,10 @@ impl Recovery {
 
     /// Runs `undo` for the user's `rollback`, unless the new cluster may have writes to keep.
     pub(crate) async fn undo_as_requested(&mut self) -> Result<Vec<String>, Failure> {
-        self.check_restore_not_run().await?;
+        match self.is_on_talos() {
+            true => self.check_nothing_was_reset().await?,
+            false => self.check_restore_not_run().await?,
+        }
         if self.is_start_unfinished() && self.stop_first_if_unused().await?.is_some() {
             // A start without writes can be undone. Record the step before it, so `too_late_refusal` passes.
             self.record.step = StepId::Swap;

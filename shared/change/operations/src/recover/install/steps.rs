@@ -99,21 +99,7 @@ impl Recovery {
         let evidence = self.evidence()?;
         self.check_quorum_is_lost(Some(&evidence))?;
         self.check_unreached_are_silent().await?;
-        let view = self.context.view();
-        if let Some(voter) = view
-            .voters()
-            .find(|voter| voter.health.is_healthy() && !view.has_wrong_data(voter.id()))
-        {
-            let (client, path) = (
-                self.context.cluster.client(voter.endpoint()).await?,
-                self.builder().overwritten_snapshot_path(),
-            );
-            self.builder().save_snapshot(&client, &path).await?;
-            self.context.note(&format!(
-                "saved a snapshot of the working cluster as {}",
-                path.display()
-            ));
-        }
+        self.save_working_cluster().await?;
         for (position, candidate) in evidence.candidates.iter().enumerate() {
             // A running member can still serve a database that was deleted under it.
             let member = &self.members[position];
@@ -145,9 +131,29 @@ impl Recovery {
         Ok(self.refresh_nodes().await?)
     }
 
+    pub(crate) async fn save_working_cluster(&self) -> Result<(), Failure> {
+        let view = self.context.view();
+        if let Some(voter) = view
+            .voters()
+            .find(|voter| voter.health.is_healthy() && !view.has_wrong_data(voter.id()))
+        {
+            let (client, path) = (
+                self.context.cluster.client(voter.endpoint()).await?,
+                self.builder().overwritten_snapshot_path(),
+            );
+            self.builder().save_snapshot(&client, &path).await?;
+            self.context.note(&format!(
+                "saved a snapshot of the working cluster as {}",
+                path.display()
+            ));
+        }
+        Ok(())
+    }
+
     /// Chooses the source again, because only the files of stopped members are final.
     pub(crate) async fn choose_source_again(&mut self) -> Result<(), Failure> {
         futures_util::future::try_join_all(self.members.iter_mut().map(async |member| {
+            member.copy_files().await?;
             if let Some(workspace) = &member.workspace {
                 member.record.log_modified = workspace.log_modified().await?;
             }

@@ -11,6 +11,7 @@ use recovery::Evidence;
 /// On RKE2 and k3s, the module `rancher` prepares the restore, unless Rancher owns the nodes.
 pub(crate) fn has_own_procedure(observation: &Observation) -> bool {
     match observation.distribution() {
+        _ if observation.has_full_talos_access() => false,
         Some(it) if it.has_rancher_server() => observation.is_provisioned_by_rancher(),
         _ => observation.procedures().recovery().is_some(),
     }
@@ -24,12 +25,21 @@ pub(crate) fn refusal(observation: &Observation, evidence: &Evidence) -> Option<
     if let Some(refusal) = diagnosis::view::ClusterView::new(observation).exclusion_refusal() {
         return Some(refusal);
     }
-    let (text, command) = distribution.procedures().recovery()?;
+    let (text, command) = observation.procedures().recovery()?;
     let sentence = format!(
         "{} manages this cluster and has its own recovery procedure",
         distribution.name()
     );
     let refusal_with = |remedy: &str| Refusal::new(RefusalId::NotOursToChange, sentence, remedy);
+    if !distribution.has_shell() {
+        let sentence = "the files of the Talos nodes cannot be read with this access";
+        let refusal = Refusal::new(
+            RefusalId::NotOursToChange,
+            sentence,
+            format!("Reset no node yet. Instead, {text}"),
+        );
+        return Some(refusal.with_commands(command.map(str::to_owned)));
+    }
     let source_advice = match evidence.most_advanced_sound_voter() {
         _ if observation.is_provisioned_by_rancher() => return Some(refusal_with(text)),
         Some(best) => format!(

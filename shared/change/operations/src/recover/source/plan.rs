@@ -211,7 +211,7 @@ impl Recovery {
         });
         let (managed, others): (Vec<_>, Vec<_>) = stopped
             .map(|(it, _)| it)
-            .partition(|it| it.node.is_some() || it.server.is_some());
+            .partition(|it| it.node.is_some() && !self.is_on_talos() || it.server.is_some());
         // `restart` would refuse these members and refer to this command again.
         let is_blocked = |it: &&Member| {
             it.process
@@ -278,8 +278,10 @@ impl Recovery {
         let highest_now = evidence.highest_revision();
         self.record.highest_revision = self.record.highest_revision.max(highest_now);
         self.source = evidence.source();
-        self.source
-            .ok_or_else(|| Failure::failed("there is no data to restore"))
+        let source = self
+            .source
+            .ok_or_else(|| Failure::failed("there is no data to restore"))?;
+        self.check_source_is_still(source).map(|()| source)
     }
 
     fn foreign_snapshot_refusal(&self) -> Option<Refusal> {

@@ -132,6 +132,7 @@ pub fn state(members: Vec<MemberObservation>) -> TargetState {
         },
         node: NodeView {
             joins_separately: false,
+            reset: None,
             restarts_quickly: false,
             pending_start: None,
             wording: NodeWording::default(),

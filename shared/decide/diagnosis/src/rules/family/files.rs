@@ -80,8 +80,10 @@ pub(crate) fn advise_node_access(
     member: &MemberView<'_>,
     finding: &Finding,
 ) -> Option<Remedy> {
-    let reaches_files = matches!(view.observation.access.via, Via::Ssh | Via::Docker)
-        || member.is_seen_on_node()
+    let reaches_files = matches!(
+        view.observation.access.via,
+        Via::Ssh | Via::Docker | Via::Talos
+    ) || member.is_seen_on_node()
         || member.replica().is_some();
     let is_unexplained = finding.remedy.need == Need::Attention || finding.reports_damaged_files();
     if reaches_files

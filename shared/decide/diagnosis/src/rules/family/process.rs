@@ -616,6 +616,7 @@ pub(super) fn evidence_source(process: &ProcessObservation) -> String {
         ProcessKind::DockerContainer => "container",
         ProcessKind::Pod => "pod",
         ProcessKind::LocalProcess => "process",
+        ProcessKind::TalosService => "service",
     };
     format!("{kind} {} on {}", process.name, process.seen_on)
 }

@@ -12,7 +12,7 @@ use crate::rules::{ClusterView, Family, MemberView, Rule, rank};
 
 pub(crate) const FAMILY: Family = Family {
     name: "servers",
-    rules: &[FAILING, NEEDS_NODE, NEEDS_TALOSCTL],
+    rules: &[FAILING, NEEDS_NODE, NEEDS_TALOSCTL, NOT_JOINED],
     check,
 };
 
@@ -52,32 +52,72 @@ const NEEDS_TALOSCTL: Rule = Rule {
     authority: "Talos",
     meaning: "Talos runs etcd outside Kubernetes, and has no ssh. This says nothing about the members.",
     need: Need::Attention,
-    remedy: "Save what Talos knows about the members, and diagnose that.",
-    reference: "docs/guides/saved-logs.md",
+    remedy: "Check the cluster through talosctl. This command uses the talosconfig that talosctl would.",
+    reference: "docs/guides/talos.md",
 };
 
-/// The commands that save the members' status and logs, and diagnose them.
-fn talos_finding(view: &ClusterView<'_>) -> Finding {
-    let hosts = Vec::from_iter(
-        view.members
-            .iter()
-            .filter_map(|it| model::url::host(it.endpoint())),
-    );
-    let talosctl = format!("talosctl --nodes {}", base::shell::quote(&hosts.join(",")));
-    let commands = [
-        planner::Command::read(format!("{talosctl} etcd status > etcd-status.txt")),
-        planner::Command::read(format!("{talosctl} logs etcd > etcd.log")),
-        planner::Command::read(Plugin::Health.line("logs etcd-status.txt etcd.log")),
-    ];
-    let cause = "the API server responds, but etcd's certificates are only on the machines";
-    let mut finding = NEEDS_TALOSCTL.finding(Subject::Access, cause);
-    finding.remedy.caveat =
-        planner::evidence::caveat("", &commands).map(|it| it.trim_start().to_owned());
-    finding.with_commands(commands)
-}
+const NOT_JOINED: Rule = Rule {
+    id: "join-stuck",
+    title: "the node has not joined etcd",
+    severity: Severity::Warning,
+    rank: rank::INDEPENDENT,
+    condition: "a Talos node has no etcd data, and its etcd has not been started",
+    authority: "Talos",
+    meaning: "Talos adds the node as a learner, and tries again until that succeeds.",
+    need: Need::Attention,
+    remedy: "Correct the cause, which the node's kernel log shows. Do not bootstrap a node while any has etcd's data.",
+    reference: "docs/guides/talos.md",
+};
 
 fn check(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
     findings.extend(view.members.iter().filter_map(|it| failing_unit(view, it)));
+}
+
+/// Replaces what only follows from a join that Talos has not finished.
+pub(crate) fn merge_stuck_joins(view: &ClusterView<'_>, findings: &mut Vec<Finding>) {
+    for member in &view.members {
+        let is_empty = member
+            .host()
+            .and_then(|it| it.storage.as_ref())
+            .is_some_and(|it| it.is_empty);
+        let Some(process) = member.observed.process.as_ref().filter(|it| {
+            is_empty
+                && it.kind == model::ProcessKind::TalosService
+                && it.state != model::ProcessState::Running
+        }) else {
+            continue;
+        };
+        let (commands, reason) = (view.commands(), process.error.as_deref());
+        let cause = reason.map_or("Talos is still trying".to_owned(), |it| {
+            format!("Talos reports: {it}")
+        });
+        let mut finding = NOT_JOINED.finding(member.subject(), cause).with_evidence(
+            format!("service etcd on {}", process.seen_on),
+            &process.state_text,
+        );
+        finding = match member.listed() {
+            // Talos removes an old entry by its name, which one that never started does not have.
+            Some(entry) if !entry.is_started() && view.observation.has_current_list() => finding
+                .with_remedy(
+                    "Remove the entry that never started, because it has the node's address.",
+                )
+                .with_commands(view.voters().find(|it| it.health.is_healthy()).map(|peer| {
+                    commands
+                        .etcdctl_command(peer.observed, &format!("member remove {}", entry.id))
+                        .into()
+                })),
+            _ if process.state == model::ProcessState::Exited && view.may_start_members() => {
+                finding
+                    .with_remedy("Talos has given up. A reboot makes it try again.")
+                    .with_commands(commands.start_unit_command(process).map(Into::into))
+            }
+            _ => finding.with_command(planner::Command::read(
+                commands.talosctl(&process.seen_on, "dmesg"),
+            )),
+        };
+        findings.retain(|it| it.subject != member.subject());
+        findings.push(finding);
+    }
 }
 
 fn failing_unit(view: &ClusterView<'_>, member: &MemberView<'_>) -> Option<Finding> {
@@ -123,7 +163,9 @@ pub(crate) fn merge_missing_access(view: &ClusterView<'_>, findings: &mut Vec<Fi
     }
     findings.retain(|it| matches!(it.subject, Subject::Node { .. }));
     if !view.observation.owner(model::Distribution::has_shell) {
-        return findings.push(talos_finding(view));
+        let cause = "the API server responds, but etcd's certificates are only on the machines";
+        let finding = NEEDS_TALOSCTL.finding(Subject::Access, cause);
+        return findings.push(finding.with_command(view.commands().health_over_ssh()));
     }
     let mut finding = NEEDS_NODE.finding(
         Subject::Access,

@@ -25,6 +25,11 @@ pub(crate) async fn read_definition(
     let config = process.config.clone();
     match process.kind {
         ProcessKind::DockerContainer => of_container(machine, process.id.as_ref()?, config).await,
+        ProcessKind::TalosService => Some(Definition {
+            user: None,
+            config,
+            paths: Paths::SameAsNode,
+        }),
         ProcessKind::Pod => of_static_pod(machine.as_ref(), installation?, config).await,
         ProcessKind::LocalProcess => {
             of_unit(machine.as_ref(), installation?.unit.as_ref()?, config).await

@@ -203,7 +203,7 @@ pub(super) async fn locking_run(
             .await
             .and_then(|it| it.data_on_node().ok())
             .map_or(configured, |it| it.data),
-        ProcessKind::LocalProcess => configured,
+        ProcessKind::LocalProcess | ProcessKind::TalosService => configured,
     };
     // RKE2 and k3s have their whole data directory set aside, so the lock is beside it.
     let data_dir = data_dir

@@ -109,7 +109,9 @@ impl Operator<'_> {
                     node.clear(&[DiskFull]);
                     node.0.extend(node.has(&[Stopped]).then_some(StaleLog));
                 })?;
-            } else if text.contains("its procedure for rotating") {
+            } else if text.contains("its procedure for rotating")
+                || text.contains("Talos issues them")
+            {
                 self.renew(index)?;
             } else if is_managed && !step.stops.is_empty() && step.stops == step.starts {
                 // The distribution's own commands replace the member.
