@@ -173,7 +173,7 @@ pub async fn save(environment: Environment, target: Option<&Path>) -> Result<Bac
             why,
         )),
         (None, Some(why)) => Some((
-            "the cluster seems to have been wiped or restored, so its earlier backups will never be deleted",
+            "the cluster may have been wiped or restored, or its last backup damaged, so the earlier backups will never be deleted",
             why,
         )),
         (None, None) => None,

@@ -20,7 +20,7 @@ use diagnosis::view::{ClusterView, MemberView};
 use etcd_files::contents::Depth;
 use etcd_files::format::Revision;
 use etcd_files::inventory::{Disk as _, LocalDisk};
-use etcd_files::{Comparison, read_last_record};
+use etcd_files::{Comparison, DatabaseState, read_database_state, read_last_record};
 use jiff::{SignedDuration, Timestamp};
 use model::ClusterId;
 use recovery::containment::Containment;
@@ -160,10 +160,7 @@ impl Rotation {
         }
         // An outage of many hours must not fill the disk with unconfirmed files.
         for earlier in own.iter().filter(|it| it.history.is_none()) {
-            if !matches!(
-                self.compare(earlier, revision).await,
-                Comparison::Differs(_)
-            ) {
+            if self.continues(earlier, revision).await.is_ok() {
                 replaced.push(*earlier);
             }
         }
@@ -203,41 +200,51 @@ impl Rotation {
             };
             let same = own.iter().filter(|it| it.history == file.history);
             let last = same.max_by_key(|it| it.revision).unwrap_or(file);
-            match self.compare(last, revision).await {
-                Comparison::Agrees => return (history, None),
-                other => of_latest = of_latest.or(Some((history, last, other))),
+            match self.continues(last, revision).await {
+                Ok(()) => return (history, None),
+                Err(why) => of_latest = of_latest.or(Some((last, why))),
             }
         }
         let next = History(seen.last().map_or(1, |it| it.0.saturating_add(1)));
         match of_latest {
-            None => (next, None),
-            Some((_, last, _)) if recovery::supersedes(revision, last.revision) => (next, None),
-            Some((_, _, Comparison::Differs(why))) => (next, Some(why)),
-            // A small cluster can have rewritten and compacted every key.
-            Some((history, ..)) => (history, None),
+            Some((last, why)) if !recovery::supersedes(revision, last.revision) => {
+                (next, Some(why))
+            }
+            _ => (next, None),
         }
     }
 
-    /// Whether the new snapshot continues `earlier`. If so, whatever it has from that time is in both.
-    async fn compare(&self, earlier: &RotatedName, revision: i64) -> Comparison<String> {
-        if revision < earlier.revision {
-            return Comparison::Differs(format!(
-                "it is at revision {revision}, but {earlier} has revision {}",
-                earlier.revision
+    /// Looks for evidence that the new snapshot continues `earlier`. Without it, `earlier` may be the only copy.
+    async fn continues(&self, earlier: &RotatedName, revision: i64) -> Result<(), String> {
+        let (path, old_revision) = (self.path(earlier), earlier.revision);
+        if revision < old_revision {
+            return Err(format!(
+                "it is at revision {revision}, but {earlier} has revision {old_revision}"
+            ));
+        }
+        let (Some(old), Some(new)) = (
+            applied_index(&path).await,
+            applied_index(&self.partial).await,
+        ) else {
+            return Err(format!("{earlier} cannot be read"));
+        };
+        // An entry raises the revision by at most one. A restore keeps the data, but starts the index anew.
+        if new.checked_sub(old) < Some(revision.abs_diff(old_revision)) {
+            return Err(format!(
+                "its raft index is {new}, which is too low to follow index {old} of {earlier}"
             ));
         }
         let end = Revision {
             sub: i64::MAX,
-            ..Revision::first_of(earlier.revision)
+            ..Revision::first_of(old_revision)
         };
-        let Some(record) = last_record(&self.partial, end).await else {
-            return Comparison::not_compared("no record of that time is left");
-        };
-        let at = record.0;
-        if last_record(&self.path(earlier), at).await == Some(record) {
-            return Comparison::Agrees;
+        let record = last_record(&self.partial, end).await;
+        let at = record.as_ref().map_or(end, |it| it.0);
+        match (last_record(&path, at).await == record, record) {
+            (true, _) => Ok(()),
+            (false, Some(_)) => Err(format!("its write at {at} was not found in {earlier}")),
+            (false, None) => Err(format!("it has none of the writes in {earlier}")),
         }
-        Comparison::Differs(format!("its write at {at} was not found in {earlier}"))
     }
 
     fn path(&self, name: &RotatedName) -> PathBuf {
@@ -270,6 +277,15 @@ fn unusable(directory: &Path, error: io::Error) -> ShownError {
     ShownError::failed(format!("cannot keep snapshots in {directory:?}"))
         .caused_by(error)
         .with_hint("Name a directory that you can write, on a disk with free space.")
+}
+
+async fn applied_index(path: &Path) -> Option<u64> {
+    let path = path.to_str()?;
+    let read = async |offset, limit| LocalDisk.read(path, offset, limit).await.ok();
+    match read_database_state(read).await? {
+        DatabaseState::Readable { applied_index, .. } => Some(applied_index),
+        DatabaseState::Damaged => None,
+    }
 }
 
 async fn last_record(path: &Path, last: Revision) -> Option<(Revision, Vec<u8>)> {

@@ -8,10 +8,20 @@ fn open(directory: &Path, job: Job, cluster: u64) -> Result<Rotation, ShownError
     Rotation::open(directory, job, ClusterId(cluster), 2.try_into().unwrap())
 }
 
+fn with_index(bytes: &[u8], index: i64) -> Vec<u8> {
+    let (key, mut changed) = (b"consistent_index", bytes.to_vec());
+    for (offset, window) in bytes.windows(key.len()).enumerate() {
+        if window == key {
+            changed[offset + key.len()..][..8].copy_from_slice(&index.to_be_bytes());
+        }
+    }
+    changed
+}
+
 /// The revisions are made up, and are all above that of the file's last record.
 async fn add(directory: &Path, bytes: &[u8], revision: i64, is_confirmed: bool) -> Added {
     let rotation = open(directory, Job::Backup, 0xa1).unwrap();
-    fs::write(&rotation.partial, bytes).unwrap();
+    fs::write(&rotation.partial, with_index(bytes, revision)).unwrap();
     rotation.add(revision, is_confirmed).await.unwrap()
 }
 
@@ -46,7 +56,7 @@ async fn only_the_jobs_own_files_and_leftovers_are_deleted() {
     // The clock was wrong during this run.
     fs::write(
         directory.join("backup-a1-20990101T000000Z-r100-h1.db"),
-        SNAPSHOT,
+        with_index(SNAPSHOT, 100),
     )
     .unwrap();
     for revision in [101, 102] {
@@ -92,4 +102,34 @@ async fn another_history_or_an_unconfirmed_snapshot_replaces_no_backup() {
             (expected, is_lost)
         );
     }
+}
+
+#[tokio::test]
+async fn a_restore_that_raised_the_revision_replaces_no_backup() {
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    add(directory, SNAPSHOT, 100, true).await;
+    let rotation = open(directory, Job::Backup, 0xa1).unwrap();
+    for index in [3, 4] {
+        fs::write(&rotation.partial, with_index(SNAPSHOT, index)).unwrap();
+        rotation.add(1_000_000_000 + index, true).await.unwrap();
+    }
+    assert_eq!(kept(directory), "r100-h1 r1000000003-h2 r1000000004-h2");
+}
+
+#[tokio::test]
+async fn a_snapshot_without_any_earlier_write_replaces_no_backup() {
+    let directory = tempfile::tempdir().unwrap();
+    let directory = directory.path();
+    let first = add(directory, SNAPSHOT, 100, true).await;
+    // Every record moves to a later revision, as if its key had been written again and then compacted.
+    let mut rewritten = SNAPSHOT.to_vec();
+    for (offset, window) in SNAPSHOT.windows(17).enumerate() {
+        if window[..7] == [0; 7] && window[8] == b'_' {
+            rewritten[offset + 6] = 1;
+        }
+    }
+    let added = add(directory, &rewritten, 1000, true).await;
+    assert!(added.lost_history.unwrap().contains("none of the writes"));
+    assert!(added.deleted.is_empty() && first.path.exists());
 }
